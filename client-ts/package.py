@@ -39,7 +39,7 @@ def main(deno: str, dist: Path) -> None:
         archive.extraction_filter = getattr(tarfile, "data_filter", None)  # new in Python 3.11.4
         archive.extractall(dist)  # noqa: S202 - Deno has just packed it
     packed.unlink()
-    for path in package.glob("src/*.d.ts"):
+    for path in package.glob("src/**/*.d.ts"):
         path.write_text(_declared(path.read_text()))
     about = package / "package.json"
     about.write_text(json.dumps({**json.loads(about.read_text()), **ABOUT}, indent=2) + "\n")

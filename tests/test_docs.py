@@ -195,7 +195,7 @@ class TestPages:
     @pytest.mark.slow
     def test_pages_referenced_by_other_files_exist(self) -> None:
         files = [path for folder in REFERRING_FOLDERS for path in (PROJECT / folder).rglob("*") if path.suffix != ".js"]
-        files = [path for path in files if path.is_file() and "golden" not in path.parts]
+        files = [path for path in files if path.is_file() and {"golden", "node_modules"}.isdisjoint(path.parts)]
         files += [PROJECT / ".env.example", PROJECT / "Makefile", PROJECT / "CHANGELOG.md", *PROJECT.glob("*.yml")]
         named = {
             link

@@ -515,6 +515,16 @@ export class Session {
     return await this.#transport.delete({ ...options, ...this.#buildCall(routes.DELETE_SESSION) });
   }
 
+  /** For adapters: log a warning where the client logs its own. */
+  warn(warning: string): void {
+    this.#transport.warn(warning);
+  }
+
+  /** For adapters: log a warning about the program's code, unless the client has logged it before. */
+  warnOnce(warning: string): void {
+    this.#transport.warnOnce(warning);
+  }
+
   /** Return a call about this session that the node refuses if the session has another owner. */
   #buildCall(route: routes.Route, ...ids: string[]): ApiCall {
     return { route, pathParams: [this.id, ...ids], owner: this.#ownerIds };
@@ -544,8 +554,8 @@ export class Session {
 }
 
 /** Return the session that an adapter was given. Not `instanceof`: a bundle may hold two copies of the class. */
-export function checkSession(adapter: string, session: Session): Session {
-  if (typeof session?.addAll === "function") return session;
+export function checkSession(adapter: string, session: Session, method: keyof Session = "addAll"): Session {
+  if (typeof session?.[method] === "function") return session;
   throw new InvalidError(
     `${adapter} got ${describeType(session)}; it takes a session: engram.user("ann").session()`,
   );

@@ -1,7 +1,6 @@
 // Wrong options and arguments, as plain JavaScript lets them through. ENGRAM_URL is a node.
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import * as langchain from "./stand_ins/langchain.mjs";
 
 const { Engram } = await import(`${process.env.ENGRAM_JS}/src/index.js`);
 const { EngramSession } = await import(`${process.env.ENGRAM_JS}/src/openai_agents.js`);
@@ -102,7 +101,6 @@ test("a delete refuses what it does not understand", async () => {
   await assertInvalid(() => documents.batch([{ delete: { key: "k", filter: {} } }]), /no option "filter"/);
   await assertInvalid(() => new EngramSession(session).clearSession("other"), /clearSession got a string/);
   await assertInvalid(() => new EngramSession(session).popItem(2), /popItem got a number/);
-  await assertInvalid(() => engramHistory(session, langchain).clear({ before: 1 }), /no option "before"/);
 });
 
 test("an argument of the wrong kind is refused", async () => {
@@ -126,7 +124,6 @@ test("an argument of the wrong kind is refused", async () => {
   await assertInvalid(() => engramMemory(engram), /got an Engram; it takes a session/);
   await assertInvalid(() => engramMemory(session, { writes: "false" }), /writes is a string/);
   await assertInvalid(() => engramHistory(session), /got no BaseListChatMessageHistory/);
-  await assertInvalid(() => engramHistory(session, langchain).addMessage("Hi"), /a message is "Hi"/);
 });
 
 test("the address may be the first argument, as in Python", async () => {

@@ -13,11 +13,12 @@ import hashlib
 import json
 from collections.abc import Mapping, Sequence
 from functools import partial
-from itertools import accumulate, groupby
+from itertools import accumulate, groupby, pairwise
 from typing import NamedTuple
 
 from benchmarks.recall.prompt_bill import CACHED_TOKENS_MIN, READ_PRICE, WRITE_PRICE
 from engram.inference.tokens import load_encoding
+from engram_client import MEMORY_TOOL
 from tests.chat_apis import provider_formats as formats
 from tests.chat_apis.provider_formats import Block, Call, Reply
 from tests.chat_apis.rules import RefusedError, check_anthropic, check_openai, check_responses, check_tools
@@ -62,9 +63,14 @@ class Provider(ModelServer):
         self.bill = 0.0
         """For all input, in tokens at the full price."""
         self.sent_tokens = 0
+        self.plan: list[Sequence[tuple[str, Json]]] = []
+        """Steps that it takes first, one for each request: a compacted run does not show how far it has come."""
+        self.is_stubborn = False
+        """Whether it looks something up for as long as it has the tool."""
         self._script = script
         self._closing = closing
         self._cached: set[str] = set()
+        self._stored_items: dict[str, Json] = {}
 
     def _fail(self, _body: Json) -> Json:
         raise RefusedError("This model is not available.")
@@ -76,13 +82,30 @@ class Provider(ModelServer):
             self.refusals.append(str(error))  # a client may retry in silence
             raise
 
-    def _respond(self, body: Json) -> Json:
-        # LiteLLM sends encrypted reasoning back without the ids of the other items, also without engram.
-        others = [item for item in body["input"] if item.get("type") != "reasoning"]
-        check_responses(body["input"] if any("id" in item for item in others) else others)
-        return formats.write_response(self._answer_as_openai(body, list(formats.read_responses(body))), body["model"])
+    def _respond(self, body: Json) -> Json | str:
+        body = {**body, "input": list(map(self._resolve_reference, body["input"]))}
+        # LiteLLM and the AI SDK send reasoning back without the ids of the calls after it, also without engram.
+        items = body["input"]
+        if not any("id" in item for item in items if item.get("type") == "function_call"):
+            items = [
+                item
+                for item, following in pairwise([*items, {}])
+                if "id" in following or item.get("type") != "reasoning"
+            ]
+        check_responses(items)
+        reply = self._answer_as_openai(body, list(formats.read_responses(body)))
+        response = formats.write_response(reply, body["model"])
+        self._stored_items |= {item["id"]: item for item in response["output"]}
+        return formats.stream_response(response) if body.get("stream") else response
 
-    def _complete(self, body: Json) -> Json:
+    def _resolve_reference(self, item: Json) -> Json:
+        if item.get("type") != "item_reference":
+            return item
+        if item["id"] not in self._stored_items:
+            raise RefusedError(f"Item with id '{item['id']}' not found.")
+        return self._stored_items[item["id"]]
+
+    def _complete(self, body: Json) -> Json | str:
         check_openai(body["messages"])
         if (
             body["model"].startswith(("gpt-5.6", "gpt-6"))
@@ -90,14 +113,16 @@ class Provider(ModelServer):
             and body.get("reasoning_effort") != "none"
         ):
             raise RefusedError("Function tools with reasoning_effort are not supported here: use /v1/responses.")
-        return formats.write_completion(self._answer_as_openai(body, list(formats.read_chat(body))), body["model"])
+        reply = self._answer_as_openai(body, list(formats.read_chat(body)))
+        completion = formats.write_completion(reply, body["model"])
+        return formats.stream_completion(completion) if body.get("stream") else completion
 
     def _answer_as_openai(self, body: Json, blocks: list[Block]) -> Reply:
         check_tools(body)
         _refuse_fields(body, "cache_control", "cachePoint", "thinking_blocks")
         if body["model"] == OPEN_MODEL:
             _refuse_fields(body, "prompt_cache_options", "prompt_cache_breakpoint")
-            tools = [tool["function"] for tool in body["tools"]]
+            tools = [tool["function"] for tool in body.get("tools", ())]
             if len({bool(tool.get("strict")) for tool in tools}) > 1:
                 raise RefusedError("Tools with mixed values for 'strict' are not allowed.")
             reply = self._reply([block._replace(is_marked=True) for block in blocks], len(blocks))
@@ -139,13 +164,19 @@ class Provider(ModelServer):
         self.requests.append(Request(blocks, turn))
         number = len(self.requests)
         results = [block.text for block in turn if block.kind == "result"]
-        steps = next((steps for question, steps in self._script.items() if turn[0].text.endswith(question)), ())
-        for step, done_count in zip(steps, accumulate(map(len, steps), initial=0), strict=False):
-            if done_count == len(results):
-                calls = [Call(f"call_{number}_{position}", *call) for position, call in enumerate(step)]
-                return Reply(number, _sign(blocks), "" if results else "Let me check.", calls)
+        if step := self._choose_step(blocks, turn[0].text, len(results)):
+            calls = [Call(f"call_{number}_{position}", *call) for position, call in enumerate(step)]
+            return Reply(number, _sign(blocks), "" if results else "Let me check.", calls)
         quoted = [line for result in results for line in result.splitlines() if not line.startswith("<")]
         return Reply(number, _sign(blocks), "\n".join([*quoted, self._closing]).strip() or "Noted.", [])
+
+    def _choose_step(self, blocks: Sequence[Block], question: str, result_count: int) -> Sequence[tuple[str, Json]]:
+        if self.plan:
+            return self.plan.pop(0)
+        if self.is_stubborn and any(block.kind == "tool" and MEMORY_TOOL in block.text for block in blocks):
+            return [(MEMORY_TOOL, {"query": f"boat {result_count}"})]
+        steps = next((steps for ending, steps in self._script.items() if question.endswith(ending)), ())
+        return dict(zip(accumulate(map(len, steps), initial=0), steps, strict=False)).get(result_count, ())
 
     def _charge(self, blocks: Sequence[Block], look_back: int) -> None:
         """The cache is written at each marker. The longest beginning that it has is read."""

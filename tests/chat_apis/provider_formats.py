@@ -153,7 +153,19 @@ def write_completion(reply: Reply, model: str) -> Json:
         "created": 1,
         "model": model,
         "choices": [choice],
+        "usage": {"prompt_tokens": 1, "completion_tokens": 1, "total_tokens": 2},
     }
+
+
+def stream_completion(completion: Json) -> str:
+    [choice] = completion["choices"]
+    message = choice["message"]
+    calls = [{"index": index, **call} for index, call in enumerate(message.get("tool_calls", ()))]
+    deltas = [{name: message[name] for name in ("role", "reasoning")}, {"content": message["content"]}]
+    choices = [{"delta": delta} for delta in (*deltas, *({"tool_calls": [call]} for call in calls))]
+    choices.append({"delta": {}, "finish_reason": choice["finish_reason"]})
+    chunks = [{**completion, "object": "chat.completion.chunk", "choices": [{"index": 0, **each}]} for each in choices]
+    return "".join(f"data: {json.dumps(chunk)}\n\n" for chunk in chunks) + "data: [DONE]\n\n"
 
 
 def write_response(reply: Reply, model: str) -> Json:
@@ -176,7 +188,25 @@ def write_response(reply: Reply, model: str) -> Json:
         "created_at": 1,
         "model": model,
         "output": items,
+        "usage": {"input_tokens": 1, "output_tokens": 1, "total_tokens": 2},
     }
+
+
+def stream_response(response: Json) -> str:
+    events = [{"type": "response.created", "response": {**response, "status": "in_progress", "output": []}}]
+    for index, item in enumerate(response["output"]):
+        place = {"item_id": item["id"], "output_index": index}
+        empty = {name: type(item[name])() for name in ("content", "arguments") if name in item}
+        events.append({"type": "response.output_item.added", "output_index": index, "item": item | empty})
+        if "arguments" in item:
+            events.append({"type": "response.function_call_arguments.delta", **place, "delta": item["arguments"]})
+        if "content" in item:
+            [part] = item["content"]
+            events.append({"type": "response.output_text.delta", **place, "content_index": 0, "delta": part["text"]})
+        events.append(
+            {"type": "response.output_item.done", "output_index": index, "item": item | {"status": "completed"}}
+        )
+    return _format_events([*events, {"type": "response.completed", "response": response}])
 
 
 def write_message(reply: Reply, model: str) -> Json:
@@ -208,7 +238,10 @@ def stream_message(message: Json) -> str:
     events.append(
         {"type": "message_delta", "delta": {"stop_reason": message["stop_reason"]}, "usage": message["usage"]}
     )
-    events.append({"type": "message_stop"})
+    return _format_events([*events, {"type": "message_stop"}])
+
+
+def _format_events(events: Iterable[Json]) -> str:
     return "".join(f"event: {event['type']}\ndata: {json.dumps(event)}\n\n" for event in events)
 
 

@@ -24,6 +24,7 @@ from tests.chat_apis.rules import (
     check_responses,
     check_thinking,
 )
+from tests.deadlines import DEADLINE_S
 
 Json = dict[str, Any]
 
@@ -198,7 +199,12 @@ class _Handler(BaseHTTPRequestHandler):
         self.send_header("Content-Length", str(len(data)))
         self.send_header("Connection", "close")  # frameworks keep their clients, whose sockets would outlive a test
         self.end_headers()
-        self.wfile.write(data)
+        if is_stream and (end := self.server.owner.stream_end):
+            last_event = data.rindex(b"\n\n", 0, -2) + 2
+            self.wfile.write(data[:last_event])
+            end.wait(DEADLINE_S)
+        else:
+            self.wfile.write(data)
 
     def log_message(self, *_: object) -> None:
         """Log nothing: the client sees any rejection."""
@@ -210,6 +216,9 @@ class ModelServer:
     def __init__(self, routes: Mapping[str, Callable[[Json], Json]] = ROUTES) -> None:
         self._server = ThreadingHTTPServer(("127.0.0.1", 0), _Handler)
         self._server.routes = routes
+        self._server.owner = self
+        self.stream_end: threading.Event | None = None
+        """If there is one, a stream stalls before its last event, and breaks off when this is set."""
         self._thread = threading.Thread(target=self._server.serve_forever, args=(0.05,))
         self.url = f"http://127.0.0.1:{self._server.server_port}"
         self.environ: Mapping[str, str] = {

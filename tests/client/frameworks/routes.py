@@ -34,9 +34,9 @@ from engram_client.langchain_agents import EngramMiddleware
 from engram_client.openai_agents import EngramSession, with_memory_tool
 from engram_client.pydantic_ai import EngramCapability
 from tests.chat_apis.provider import BEDROCK_CLAUDE, CLAUDE, GPT, OPEN_MODEL, Provider
+from tests.chat_apis.route_chat import SYSTEM, track
 from tests.chat_apis.server import ModelServer
 
-SYSTEM = "You are the shop's assistant." + "".join(f" Never promise a date for product group {n}." for n in range(100))
 SCHEMA = {"type": "object", "properties": {"order": {"type": "integer"}}, "required": ["order"]}
 TRACK = {"name": "track", "description": "Say where an order is."}
 CACHE_POINTS = [{"location": "message", "index": index} for index in (0, -2, -1)]
@@ -48,11 +48,6 @@ LITELLM_NAMES = {
 }
 
 Ask = Callable[[str], Awaitable[str]]
-
-
-def track(order: int) -> str:
-    """Say where an order is."""
-    return f"Order {order} is in Porto." + " It has passed another depot." * 20
 
 
 class App(NamedTuple):

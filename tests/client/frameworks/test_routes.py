@@ -5,7 +5,6 @@ import gc
 import socket
 from contextlib import AsyncExitStack
 from functools import cache, partial
-from uuid import uuid4
 
 import pytest
 
@@ -14,28 +13,18 @@ pytest.importorskip("langchain_aws", reason="langchain-aws is not installed: mak
 from langchain.agents import create_agent
 from langchain.agents.middleware import wrap_model_call
 
-from engram_client import MEMORY_TOOL, AsyncEngram, Engram
+from engram_client import AsyncEngram
 from engram_client.langchain_agents import EngramMiddleware
 from tests.chat_apis.provider import BEDROCK_CLAUDE, CLAUDE, GPT, OPEN_MODEL, Provider
-from tests.client.frameworks.routes import DIRECT_ROUTES, ROUTES, App, Route, connect_langchain, track, use_agents_sdk
+from tests.chat_apis.route_chat import SCRIPT, check_chat, play_chat
+from tests.client.frameworks.routes import DIRECT_ROUTES, ROUTES, App, Route, connect_langchain, use_agents_sdk
+from tests.client.typescript.routes import ROUTES as TYPESCRIPT_ROUTES
 from tests.server_process import PROJECT
 
 # Of LiteLLM's own types, and of the connections that frameworks keep for good.
 pytestmark = pytest.mark.filterwarnings(
     "ignore:.*`ReadOnly` qualifier", "ignore:Pydantic serializer", "ignore::ResourceWarning"
 )
-
-MEMORIES = ("My sister is allergic to peanuts.", "The taxi was $38.", "My boat is called Otter.")
-SCRIPT = {
-    "What can I cook for my sister?": [],
-    "Add up all amounts, please.": [[(MEMORY_TOOL, {"exact": "$"})]],
-    "Where are orders 1 to 3?": [[("track", {"order": order})] for order in (1, 2, 3)],
-    "Is my sister allergic to anything?": [],
-    "Write a label for order 4.": [[(MEMORY_TOOL, {"exact": "boat"}), ("track", {"order": 4})]],
-    "Thanks.": [],
-}
-CLOSING = " ".join(["We are glad to help you with anything else."] * 15)
-BILL_RATIO_MAX = 1.2
 
 
 @pytest.fixture(autouse=True)
@@ -65,44 +54,21 @@ def collect_clients():
 
 @cache
 def play(route, url):
-    """Return the provider after the chat, the answers, and the chat as it is listed for its user."""
-    # `strict` leaves something to look up in a memory of this size.
-    options = {"memory_tool": True, "recall": "strict", "cache_markers": route.model == GPT or None}
-
-    async def talk():
+    async def talk(provider, chat, options):
         async with AsyncEngram(url) as client, AsyncExitStack() as resources:
             ask = route.build(App(route.model, provider, chat, client, options, resources))
             return [await ask(question) for question in SCRIPT]
 
-    with Engram(url) as engram, Provider(SCRIPT, CLOSING) as provider:
-        user = engram.user(uuid4().hex)
-        for memory in MEMORIES:
-            user.session(uuid4().hex).add(memory)
-        chat = user.session(user.user_id)
-        answers = asyncio.run(talk())
-        return provider, answers, [message.content for message in chat.messages(visible=True)]
+    return play_chat(url, route.model, lambda *arguments: asyncio.run(talk(*arguments)))
 
 
 @pytest.mark.parametrize("route", ROUTES, ids=lambda route: f"{route.client}, {route.model} {route.detail}".strip())
 def test_a_chat_has_its_memory_tools_thinking_and_cache(route, node):
-    direct, *_ = play(next(each for each in DIRECT_ROUTES if each.model == route.model), node.url)
+    direct = play(next(each for each in DIRECT_ROUTES if each.model == route.model), node.url)
 
-    provider, answers, listed = play(route, node.url)
+    played = play(route, node.url)
 
-    print(f"bill: {provider.bill / direct.bill:.2f} of the direct one")  # noqa: T201
-    assert provider.refusals == []
-    assert len(provider.requests) == len(SCRIPT) + sum(map(len, SCRIPT.values()))
-    assert MEMORIES[0] in str(provider.requests[0])
-    assert MEMORIES[1] in answers[1]
-    assert all(track(order) in answers[2] for order in (1, 2, 3))
-    assert all(text in answers[4] for text in (MEMORIES[2], track(4)))
-    if route.returns_thinking:
-        thoughts = [sum(block.kind == "thinking" for block in request.turn) for request in provider.requests]
-        assert thoughts == [count for steps in SCRIPT.values() for count in range(len(steps) + 1)]
-    assert provider.bill <= BILL_RATIO_MAX * direct.bill
-    assert direct.bill < direct.sent_tokens / 2
-    said = [text for turn in zip(SCRIPT, answers, strict=True) for text in turn]
-    assert [text for text in listed if text != "Let me check."] == said
+    check_chat(played, direct, returns_thinking=route.returns_thinking)
 
 
 def test_without_cache_points_the_agents_sdk_still_caches_claudes_earlier_turns(node):
@@ -137,5 +103,8 @@ def test_the_manual_lists_these_routes_and_no_other():
     }
 
     assert listed == {
-        (route.client, each) for route in ROUTES for each in (route.model, route.detail) if each in columns
+        (route.client, each)
+        for route in (*ROUTES, *TYPESCRIPT_ROUTES)
+        for each in (route.model, route.detail)
+        if each in columns
     }

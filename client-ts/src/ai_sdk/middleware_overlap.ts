@@ -5,8 +5,8 @@
  * send a prompt again after a failure or to get another answer. Prompts have no message ids, so messages are compared by content.
  */
 
-import { buildMatchKey, type ChatMessage, fromStoredMessage } from "./ai_sdk_messages.ts";
-import type { MessageView } from "./wire.ts";
+import { buildMatchKey, type ChatMessage, fromStoredMessage } from "../frameworks/messages.ts";
+import type { MessageView } from "../wire.ts";
 
 export interface Overlap {
   /** Stored messages from before the prompt's first. */

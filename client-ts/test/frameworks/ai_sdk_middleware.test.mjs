@@ -1,10 +1,11 @@
 // The middleware for the Vercel AI SDK. ENGRAM_URL is a node.
+import "./only_loopback.mjs";
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { generateText, jsonSchema, stepCountIs, streamText, wrapLanguageModel } from "./stand_ins/ai.mjs";
+import { generateText, jsonSchema, stepCountIs, streamText, wrapLanguageModel } from "ai";
+import { Engram } from "engram-js";
+import { engramMemory } from "engram-js/ai-sdk";
 
-const { Engram } = await import(`${process.env.ENGRAM_JS}/src/index.js`);
-const { engramMemory } = await import(`${process.env.ENGRAM_JS}/src/ai_sdk.js`);
 const engram = new Engram();
 const uniqueId = (name) => `${name} ${Math.random()}`;
 const range = (first, last) => Array.from({ length: last - first + 1 }, (_, offset) => first + offset);

@@ -1,10 +1,11 @@
 // The session for the OpenAI Agents SDK. ENGRAM_URL is a node.
+import "./only_loopback.mjs";
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { Agent, OpenAIResponsesCompactionSession, run } from "./stand_ins/agents.mjs";
+import { Agent, OpenAIResponsesCompactionSession, run } from "@openai/agents";
+import { Engram } from "engram-js";
+import { EngramSession } from "engram-js/openai-agents";
 
-const { Engram } = await import(`${process.env.ENGRAM_JS}/src/index.js`);
-const { EngramSession } = await import(`${process.env.ENGRAM_JS}/src/openai_agents.js`);
 const engram = new Engram();
 const uniqueId = (name) => `${name} ${Math.random()}`;
 const range = (first, last) => Array.from({ length: last - first + 1 }, (_, offset) => first + offset);

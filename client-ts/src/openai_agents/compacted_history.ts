@@ -10,10 +10,10 @@
 
 // deno-lint-ignore-file no-explicit-any -- the SDK's `AgentInputItem`, without a dependency on it
 
-import type { Drafted } from "./message_batches.ts";
-import { newId } from "./identifiers.ts";
-import type { Session } from "./session.ts";
-import type { MessageView } from "./wire.ts";
+import type { Drafted } from "../message_batches.ts";
+import { newId } from "../identifiers.ts";
+import type { Session } from "../session.ts";
+import type { MessageView } from "../wire.ts";
 
 export type Item = any;
 

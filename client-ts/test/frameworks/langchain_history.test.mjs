@@ -1,11 +1,14 @@
 // The chat history for LangChain.js. ENGRAM_URL is a node.
+import "./only_loopback.mjs";
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import * as langchain from "./stand_ins/langchain.mjs";
+import { BaseListChatMessageHistory } from "@langchain/core/chat_history";
+import { AIMessage, HumanMessage, mapStoredMessagesToChatMessages, ToolMessage } from "@langchain/core/messages";
+import { RunnableLambda, RunnableWithMessageHistory } from "@langchain/core/runnables";
+import { Engram } from "engram-js";
+import { engramHistory } from "engram-js/langchain";
 
-const { Engram } = await import(`${process.env.ENGRAM_JS}/src/index.js`);
-const { engramHistory } = await import(`${process.env.ENGRAM_JS}/src/langchain.js`);
-const { AIMessage, HumanMessage, RunnableLambda, RunnableWithMessageHistory, ToolMessage } = langchain;
+const langchain = { BaseListChatMessageHistory, mapStoredMessagesToChatMessages };
 const engram = new Engram();
 const uniqueId = (name) => `${name} ${Math.random()}`;
 const range = (first, last) => Array.from({ length: last - first + 1 }, (_, offset) => first + offset);
@@ -61,4 +64,10 @@ test("the twentieth turn gets all before it", async () => {
   }
   const earlier = range(1, 19).flatMap((turn) => [`human: Question ${turn}?`, `ai: Answer ${turn}.`]);
   assert.deepEqual(received, [...earlier, "human: Question 20?"]);
+});
+
+test("wrong arguments are refused", async () => {
+  const history = engramHistory(engram.session(uniqueId("wrong")), langchain);
+  await assert.rejects(() => history.clear({ before: 1 }), /no option "before"/);
+  await assert.rejects(() => history.addMessage("Hi"), /a message is "Hi"/);
 });

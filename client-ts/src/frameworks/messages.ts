@@ -1,0 +1,105 @@
+/** Messages in the format of Chat Completions, in which the adapters store a chat and read its prompt. Pure. */
+
+import type { MessageView } from "../wire.ts";
+
+export type Part =
+  | { type: "text"; text: string }
+  | { type: "image_url"; image_url: { url: string } }
+  | { type: "file"; file: { filename?: string; file_data?: string } };
+
+export interface ToolCall {
+  id: string;
+  type: "function";
+  function: { name: string; arguments: string };
+}
+
+export interface ChatMessage {
+  role: string;
+  content: string | Part[] | null;
+  tool_calls?: ToolCall[];
+  tool_call_id?: string;
+  /** What else a reply of Claude has. A node leaves it out of a prompt that Claude would refuse it in. */
+  thinking_blocks?: object[];
+  /** What else another model's reply has. */
+  reasoning_items?: object[];
+  data?: MessageData;
+}
+
+/** What the adapters keep in a message's `data`. */
+export interface MessageData {
+  /** Its id in the framework or the browser. */
+  source_id?: string;
+  /** Of a question: a digest of the call that brought it. */
+  request?: string;
+  /** Of a tool's result in the AI SDK, unless that is a text. */
+  output_type?: string;
+}
+
+/** Return the text of a message's content. The AI SDK and LangChain have the same parts for texts. */
+export function extractText(content: string | readonly { type: string; text?: string }[] | null = []): string {
+  if (typeof content === "string") return content;
+  return (content ?? []).filter((part) => part.type === "text" && part.text?.trim()).map((part) => part.text).join("\n");
+}
+
+/** Return a message's content as parts; none if it is empty. */
+export function listParts(content: ChatMessage["content"]): Part[] {
+  if (!content) return [];
+  return typeof content === "string" ? [{ type: "text", text: content }] : content;
+}
+
+export function isFilePart(part: { type: string }): boolean {
+  return part.type === "image_url" || part.type === "file";
+}
+
+export function isQuestion(message: ChatMessage): boolean {
+  return message.role === "user";
+}
+
+export function isAnswer(message: ChatMessage): boolean {
+  return message.role === "assistant" && !message.tool_calls?.length;
+}
+
+/** Return the position of the last message that passes a test, or -1. */
+export function findLastIndex<T>(messages: readonly T[], test: (message: T, position: number) => unknown): number {
+  let position = messages.length - 1;
+  while (position >= 0 && !test(messages[position]!, position)) position--;
+  return position;
+}
+
+/** Return a stored message as it was sent. */
+export function fromStoredMessage({ role, content, original, data }: MessageView): ChatMessage {
+  const { tool_calls, tool_call_id, content: parts } = (original ?? {}) as Partial<ChatMessage>;
+  const files = Array.isArray(parts) ? parts.filter(isFilePart) : [];
+  return { role, content: [{ type: "text", text: content }, ...files], tool_calls, tool_call_id, data: data ?? undefined };
+}
+
+/** Return a key that a framework's message shares with the one that stores it. A framework may join or split parts of text. */
+export function buildMatchKey({ role, content, tool_calls = [], tool_call_id }: ChatMessage): string {
+  const sizes = listParts(content).flatMap((part) => part.type === "text" ? [] : [getFileUrl(part)?.length]);
+  const callIds = tool_calls.map((call) => call.id);
+  return JSON.stringify([role, extractText(content).replace(/\s/g, ""), sizes, tool_call_id, callIds]);
+}
+
+/** Return the link to a part's file, or the data URL that has it. Another program may have stored a part with neither. */
+export function getFileUrl(part: Part): string | undefined {
+  if (part.type === "image_url") return part.image_url?.url;
+  return part.type === "file" ? part.file?.file_data : undefined;
+}
+
+export function buildToolCall(id: string, name: string, input: unknown): ToolCall {
+  return {
+    id,
+    type: "function",
+    function: { name, arguments: typeof input === "string" ? input : JSON.stringify(input ?? {}) },
+  };
+}
+
+/** Parse the arguments of a tool call. A model wrote them, so they may be malformed, and APIs accept only an object. */
+export function parseToolArguments(text: string): object {
+  try {
+    const value = JSON.parse(text || "{}");
+    return value?.constructor === Object ? value : { input: value };
+  } catch {
+    return { input: text };
+  }
+}

@@ -1,0 +1,48 @@
+// All that the chat does with engram. Each function is a route, as in Next.js or Hono.
+import { anthropic } from "@ai-sdk/anthropic";
+import { openai } from "@ai-sdk/openai";
+import { convertToModelMessages, createUIMessageStreamResponse, isStepCount, streamText, tool, toUIMessageStream } from "ai";
+import { Engram, type User } from "engram-js";
+import { loadMessages, storeLastResults, withMemory } from "engram-js/ai-sdk";
+import { z } from "zod";
+
+const { MODEL, OPENAI_API_KEY } = process.env;
+
+export const engram = new Engram(); // the node at ENGRAM_URL, else at 127.0.0.1:3000
+export const model = OPENAI_API_KEY ? openai(MODEL || "gpt-6-luna") : anthropic(MODEL || "claude-sonnet-5-5");
+
+export async function answer(request: Request, user: User): Promise<Response> {
+  const chatRequest = await request.json();
+  const chat = user.session(chatRequest.id);
+  const pin = tool({
+    description: "Pins a fact that the user asks you to keep in mind in every chat.",
+    inputSchema: z.object({ fact: z.string() }),
+    execute: ({ fact }) => user.pin(fact).then(() => "Pinned."),
+  });
+  const result = streamText({
+    model: withMemory(model, chat, {
+      chatRequest,
+      memory_tool: true,
+      time_zone: chatRequest.timeZone,
+      cache_markers: /^(gpt-6|claude)/.test(model.modelId),
+    }),
+    instructions: "You are a friendly assistant. Answer briefly.",
+    messages: await convertToModelMessages(chatRequest.messages, { ignoreIncompleteToolCalls: true }),
+    tools: { pin },
+    toolApproval: { pin: "user-approval" },
+    stopWhen: isStepCount(5),
+    abortSignal: request.signal,
+    onEnd: storeLastResults(chat),
+  });
+  return createUIMessageStreamResponse({ stream: toUIMessageStream({ stream: result.stream, onError: String }) });
+}
+
+export async function listMessages(request: Request, user: User): Promise<Response> {
+  const { id } = await request.json();
+  return Response.json(await loadMessages(user.session(id), { approvals: ["pin"] }));
+}
+
+export async function listChats(_request: Request, user: User): Promise<Response> {
+  const { items } = await user.sessions().page();
+  return Response.json(items.map(({ session_id, title }) => ({ id: session_id, title })));
+}
