@@ -2,7 +2,7 @@
 import { anthropic } from "@ai-sdk/anthropic";
 import { openai } from "@ai-sdk/openai";
 import { convertToModelMessages, createUIMessageStreamResponse, isStepCount, streamText, tool, toUIMessageStream } from "ai";
-import { Engram, type User } from "engram-js";
+import { ConflictError, Engram, type User } from "engram-js";
 import { loadMessages, storeLastResults, withMemory } from "engram-js/ai-sdk";
 import { z } from "zod";
 
@@ -34,7 +34,7 @@ export async function answer(request: Request, user: User): Promise<Response> {
     abortSignal: request.signal,
     onEnd: storeLastResults(chat),
   });
-  return createUIMessageStreamResponse({ stream: toUIMessageStream({ stream: result.stream, onError: String }) });
+  return createUIMessageStreamResponse({ stream: toUIMessageStream({ stream: result.stream, onError: describeError }) });
 }
 
 export async function listMessages(request: Request, user: User): Promise<Response> {
@@ -45,4 +45,9 @@ export async function listMessages(request: Request, user: User): Promise<Respon
 export async function listChats(_request: Request, user: User): Promise<Response> {
   const { items } = await user.sessions().page();
   return Response.json(items.map(({ session_id, title }) => ({ id: session_id, title })));
+}
+
+/** The node's error for a chat of another user names that user, and is not for the page. */
+export function describeError(error: unknown): string {
+  return error instanceof ConflictError && error.code === "session_conflict" ? "This chat is not yours." : String(error);
 }

@@ -5,7 +5,7 @@ import { useEffect, useState } from "react";
 import { createRoot } from "react-dom/client";
 
 const query = new URLSearchParams(location.search);
-const user = query.get("user") || "ann";
+const user = query.get("user")?.trim() || "ann";
 const id = query.get("chat") || crypto.randomUUID();
 const withUser = (path: string, more = {}) => `${path}?${new URLSearchParams({ user, ...more })}`;
 const timeZone = Intl.DateTimeFormat().resolvedOptions().timeZone;
@@ -44,9 +44,10 @@ function Chat({ stored }: { stored: UIMessage[] }) {
   });
   const [draft, setDraft] = useState<{ text: string; messageId?: string }>({ text: "" });
   const isReady = chat.status === "ready" || chat.status === "error";
+  useEffect(() => void scrollTo(0, document.body.scrollHeight), [chat.messages, chat.status]);
 
   function send() {
-    if (!isReady) return;
+    if (!isReady || !draft.text.trim()) return;
     chat.sendMessage(draft);
     setDraft({ text: "" });
   }
@@ -88,7 +89,11 @@ function Chat({ stored }: { stored: UIMessage[] }) {
             {isReady && showAction(message)}
           </article>
         ))}
-        {chat.error && <p role="alert">{chat.error.message}</p>}
+        {chat.error && (
+          <p role="alert">
+            {chat.error.message} <button type="button" onClick={() => chat.regenerate()}>Retry</button>
+          </p>
+        )}
         <form onSubmit={(event) => (event.preventDefault(), send())}>
           <input
             aria-label="Message"
@@ -111,5 +116,10 @@ const root = createRoot(document.getElementById("root")!);
 history.replaceState(null, "", withUser("/", { chat: id }));
 post("/api/messages").then(
   (stored) => root.render(<Chat stored={stored} />),
-  (error) => root.render(<p role="alert">{error.message}</p>),
+  (error) =>
+    root.render(
+      <p role="alert">
+        {error.message} <a href={withUser("/")}>New chat</a>
+      </p>,
+    ),
 );

@@ -6,7 +6,7 @@ import { Readable } from "node:stream";
 import { text } from "node:stream/consumers";
 import { pipeline } from "node:stream/promises";
 import { build } from "esbuild";
-import { answer, engram, listChats, listMessages, model } from "./chat.ts";
+import { answer, describeError, engram, listChats, listMessages, model } from "./chat.ts";
 
 const ROUTES = new Map([["/api/chat", answer], ["/api/messages", listMessages], ["/api/chats", listChats]]);
 const port = Number(process.env.PORT || 3100);
@@ -27,7 +27,7 @@ const bundle = await build({ entryPoints: [`${import.meta.dirname}/page.tsx`], b
 const server = createServer(async (incoming, outgoing) => {
   const closed = new AbortController();
   outgoing.on("close", () => closed.abort());
-  const response = await respond(incoming, closed.signal).catch((error) => new Response(error.message, { status: 400 }));
+  const response = await respond(incoming, closed.signal).catch((error) => new Response(describeError(error), { status: 400 }));
   outgoing.writeHead(response.status, Object.fromEntries(response.headers));
   await pipeline(Readable.from(response.body ?? []), outgoing).catch(() => {}); // the user has stopped it
 });

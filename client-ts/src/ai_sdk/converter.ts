@@ -76,8 +76,7 @@ export class Converter implements ModelCall {
     if (role === "system") return [{ role, content }];
     if (role === "tool") return content.map((part: any) => this.#encodeResult(part));
     if (role === "assistant") return [this.encodeReply(content) ?? []].flat();
-    const parts = this.#attachments.encode(content, readPart);
-    return parts.length ? [{ role, content: parts }] : [];
+    return [{ role, content: this.#attachments.encode(content, readPart) }];
   }
 
   #encodeResult(result: any): ChatMessage {

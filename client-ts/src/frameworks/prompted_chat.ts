@@ -1,6 +1,6 @@
 /** What all adapters do around a call of a model: add what is new, read the prompt, and add the reply. */
 
-import { ConflictError } from "../errors.ts";
+import { ConflictError, InvalidError } from "../errors.ts";
 import { newId } from "../identifiers.ts";
 import { MEMORY_TOOL, type ToolPromptOptions } from "../search_context.ts";
 import { checkSession, type Session } from "../session.ts";
@@ -71,7 +71,9 @@ export class PromptedChat {
     this.#call = call;
     const isSystem = (message: ChatMessage) => message.role === "system";
     this.#system = call.messages.filter(isSystem).map((message) => extractText(message.content)).filter(Boolean).join("\n\n");
-    this.#messages = call.messages.filter((message) => !isSystem(message));
+    this.#messages = call.messages.filter((message) => !isSystem(message) && !isBlank(message));
+    // Its answer would pass for more of the one before.
+    if (call.messages.slice(-1).some(isBlank)) throw new InvalidError("the user's message is blank; it takes a text or a file");
   }
 
   /** Erase the stored question that has the id of the framework's last one, and all after it, and add that one instead. */
@@ -198,6 +200,10 @@ export class PromptedChat {
 /** Return whether the node answers the calls of a tool, so that the framework must not see them. */
 export function isLookUp(toolName: string, prompt: ModelPrompt): boolean {
   return toolName === MEMORY_TOOL && prompt.tool !== undefined;
+}
+
+function isBlank(message: ChatMessage): boolean {
+  return isQuestion(message) && !message.content?.length;
 }
 
 function hasCode(error: unknown, code: string): boolean {

@@ -56,7 +56,7 @@ export class Converter {
     if (message.type === "system") return [{ role: "system", content: message.text }];
     if (message.type === "ai") return this.#encodeReply(message);
     const content = this.#attachments.encode([message.content].flat(), readBlock);
-    if (message.type !== "tool") return content.length ? [{ role: "user", content, data }] : [];
+    if (message.type !== "tool") return [{ role: "user", content, data }];
     this.#results.set(message.tool_call_id, message);
     return [{ role: "tool", tool_call_id: message.tool_call_id, content }];
   }

@@ -58,7 +58,7 @@ export class Converter implements ModelCall {
       }
       const content = this.#attachments.encode([isResult ? item.output : item.content].flat(), readPart);
       const message = isResult ? { role: "tool", tool_call_id: item.callId, content } : { role: item.role, content };
-      messages.push(this.encodeReply(reply), isResult || content.length ? message : undefined);
+      messages.push(this.encodeReply(reply), message);
       reply = [];
     }
     return [...messages, this.encodeReply(reply)].flatMap((message) => message ?? []);

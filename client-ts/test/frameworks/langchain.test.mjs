@@ -32,6 +32,13 @@ function openApp(replies, others = [], settings = {}) {
   };
 }
 
+test("a blank message is refused, and the thread goes on", async () => {
+  const app = openApp(["One."]);
+  await assert.rejects(app.ask(" "), /message is blank/);
+  await app.ask("A?");
+  assert.deepEqual(await app.stored(), ["user: A?", "assistant: One."]);
+});
+
 test("one agent serves two users, and neither gets the other's memory", async () => {
   const { model, bodies } = openApp(["Noted.", "No idea.", "Otter."]);
   const [ann, bob] = [openChat().user, openChat().user];

@@ -43,6 +43,10 @@ test("a look-up is no turn of the runner, but its cost is counted", async () => 
   assert.deepEqual([result.finalOutput, result.newItems.length, requests, inputTokens], ["At the lake.", 1, 3, 30]);
 });
 
+test("a blank message is refused", async () => {
+  await assert.rejects(run(openApp().createAgent(), " "), /message is blank/);
+});
+
 test("a handoff goes on in the same chat, under the other agent's instructions", async () => {
   const { createAgent, bodies, stored } = openApp([call("transfer_to_Refunds")], "Refunded.");
   const handoffs = [createAgent({ name: "Refunds", instructions: "Refund it." })];

@@ -118,6 +118,17 @@ test("a tab with an older or empty copy of the chat erases nothing, also if its 
   assert.equal((await app.stored()).map((line) => line.split(" ")[1]).join(" "), "A? One. B? Two. C? Three. D? Four.");
 });
 
+test("a blank message or edit is refused, and the chat goes on", async () => {
+  const errors = [];
+  const app = openApp(["One.", "Two."], { onError: ({ error }) => errors.push(error.message) });
+  await app.send("A?");
+  await app.send("  ");
+  await app.send("B?");
+  await app.send(" ", { messageId: app.browser.messages[0].id });
+  assert.deepEqual(errors, Array(2).fill("the user's message is blank; it takes a text or a file"));
+  assert.deepEqual(await app.stored(), ["user: A?", "assistant: One.", "user: B?", "assistant: Two."]);
+});
+
 test("a stopped answer is stored as stopped, once", async () => {
   const app = openApp([]);
   app.model.replies.push(["Let me check.", lookUp("mg")], ["Take 50", app.stopAt("Take 50")], "0 mg.");

@@ -130,6 +130,20 @@ def test_a_stopped_answer_is_there_after_a_reload(page, provider, engram):
     assert list_shown(page) == ["Hello.", "Noted. [… stopped]"]
 
 
+def test_a_failed_turn_can_be_repeated_and_its_answer_is_in_view(page, engram):
+    user = engram.user(uuid4().hex)
+    chat = user.session(user.user_id)
+    chat.add_all([{"role": role, "content": f"Line {n}."} for n in range(9) for role in ("user", "assistant")])
+    page.goto(f"/?user={user.user_id}&chat={user.user_id}")
+    page.route("**/api/chat?*", lambda route: route.fulfill(status=500, body="Overloaded."), times=1)
+
+    send(page, "Hello.")
+    press(page, "Retry")
+
+    expect(page.get_by_text("Noted.")).to_be_in_viewport()
+    assert [message.content for message in chat.latest(3)] == ["Line 8.", "Hello.", "Noted."]
+
+
 def test_another_site_and_a_chat_of_another_user_are_refused(node, engram):
     chat = engram.user(uuid4().hex).session(uuid4().hex)
     chat.add("My PIN is 1234.")
@@ -141,7 +155,7 @@ def test_another_site_and_a_chat_of_another_user_are_refused(node, engram):
         ]
 
     assert [response.status_code for response in responses] == [403, 403, 400]
-    assert "1234" not in responses[-1].text
+    assert responses[-1].text == "This chat is not yours."
 
 
 @pytest.mark.parametrize(("key", "remedy"), [("", "Set OPENAI_API_KEY or"), ("none", "run `make serve`")])
