@@ -132,3 +132,7 @@ export function describeType(value: unknown): string {
   const kind = typeof value === "object" ? value.constructor?.name ?? "object" : typeof value;
   return `${/^[aeio]/i.test(kind) ? "an" : "a"} ${kind}`;
 }
+
+export function isObject(value: unknown): value is Record<string, unknown> {
+  return typeof value === "object" && value !== null;
+}

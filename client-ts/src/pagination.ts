@@ -59,12 +59,17 @@ export class Pages<T> implements AsyncIterable<T> {
   }
 
   async *[Symbol.asyncIterator](): AsyncGenerator<T, void, undefined> {
-    let cursor: string | null = null;
-    do {
-      const page: Page<T> = await this.page(cursor, { limit: PAGE_SIZE_MAX });
-      yield* page.items;
-      cursor = page.next_cursor;
-    } while (cursor !== null);
+    yield* iteratePages(this, PAGE_SIZE_MAX);
+  }
+}
+
+/** Yield the items of a list. A small first page serves a caller who will likely stop early. */
+export async function* iteratePages<T>(pages: Pages<T>, firstPageSize: number): AsyncGenerator<T, void, undefined> {
+  let page = await pages.page(null, { limit: Math.min(firstPageSize, PAGE_SIZE_MAX) });
+  yield* page.items;
+  while (page.next_cursor !== null) {
+    page = await pages.page(page.next_cursor, { limit: PAGE_SIZE_MAX });
+    yield* page.items;
   }
 }
 

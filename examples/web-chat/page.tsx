@@ -1,7 +1,7 @@
 // The page is an ordinary `useChat` app: it knows nothing of engram.
 import { useChat } from "@ai-sdk/react";
 import { DefaultChatTransport, isToolUIPart, lastAssistantMessageIsCompleteWithApprovalResponses, type UIMessage } from "ai";
-import { useEffect, useState } from "react";
+import { type SyntheticEvent, useEffect, useState } from "react";
 import { createRoot } from "react-dom/client";
 
 const query = new URLSearchParams(location.search);
@@ -46,7 +46,8 @@ function Chat({ stored }: { stored: UIMessage[] }) {
   const isReady = chat.status === "ready" || chat.status === "error";
   useEffect(() => void scrollTo(0, document.body.scrollHeight), [chat.messages, chat.status]);
 
-  function send() {
+  function send(event: SyntheticEvent) {
+    event.preventDefault();
     if (!isReady || !draft.text.trim()) return;
     chat.sendMessage(draft);
     setDraft({ text: "" });
@@ -94,7 +95,7 @@ function Chat({ stored }: { stored: UIMessage[] }) {
             {chat.error.message} <button type="button" onClick={() => chat.regenerate()}>Retry</button>
           </p>
         )}
-        <form onSubmit={(event) => (event.preventDefault(), send())}>
+        <form onSubmit={send}>
           <input
             aria-label="Message"
             value={draft.text}

@@ -176,7 +176,9 @@ class Provider(ModelServer):
         if self.is_stubborn and any(block.kind == "tool" and MEMORY_TOOL in block.text for block in blocks):
             return [(MEMORY_TOOL, {"query": f"boat {result_count}"})]
         steps = next((steps for ending, steps in self._script.items() if question.endswith(ending)), ())
-        return dict(zip(accumulate(map(len, steps), initial=0), steps, strict=False)).get(result_count, ())
+        results_before = accumulate(map(len, steps), initial=0)
+        step_by_result_count = dict(zip(results_before, steps, strict=False))
+        return step_by_result_count.get(result_count, ())
 
     def _charge(self, blocks: Sequence[Block], look_back: int) -> None:
         """The cache is written at each marker. The longest beginning that it has is read."""

@@ -21,7 +21,7 @@ import { addUsage } from "../frameworks/usage.ts";
 import type { Session } from "../session.ts";
 import { Converter, type LanguageModel } from "./converter.ts";
 import { isFailure } from "./parts.ts";
-import { StreamedReply } from "./streamed_reply.ts";
+import { StreamedReply, TEXT_EVENT } from "./streamed_reply.ts";
 
 /** The SDK's own, for the first call of a stream. It cannot repeat a later one. */
 const RETRY_DELAYS_MS = [2000, 4000];
@@ -66,7 +66,10 @@ export function withMemory<Model extends LanguageModel>(
 
   const { specificationVersion, provider, modelId, supportedUrls } = model;
   return {
-    ...{ specificationVersion, provider, modelId, supportedUrls },
+    specificationVersion,
+    provider,
+    modelId,
+    supportedUrls,
     doGenerate: async (params: any) => await generate(await beginCall(params)),
     doStream: async (params: any) => await stream(await beginCall(params), chatRequest !== undefined),
   };
@@ -171,7 +174,8 @@ class Relay {
   async #relayReply(send: (part: any) => void, prompt: ModelPrompt, stream: ReadableStream): Promise<StreamedReply> {
     const reply = new StreamedReply();
     const lookUpIds = new Set<string>();
-    const reader = this.#reader = stream.getReader();
+    const reader = stream.getReader();
+    this.#reader = reader;
     this.#callCount++;
     try {
       for (let read = await reader.read(); !read.done; read = await reader.read()) {
@@ -194,9 +198,12 @@ class Relay {
   #sendPart(send: (part: any) => void, part: any): void {
     if (this.#callCount === 1) return send(part);
     if (part.type === "stream-start") return;
-    if (!/^(text|reasoning)-(start|delta|end)$/.test(part.type)) return send(part);
+    if (!TEXT_EVENT.test(part.type)) return send(part);
     const renamed = { ...part, id: `${part.id}.${this.#callCount}` };
-    if (part.type === "text-delta") [renamed.delta, this.#separator] = [this.#separator + part.delta, ""];
+    if (part.type === "text-delta") {
+      renamed.delta = this.#separator + part.delta;
+      this.#separator = "";
+    }
     send(renamed);
   }
 

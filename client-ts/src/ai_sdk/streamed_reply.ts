@@ -4,6 +4,9 @@
 
 import { isFailure } from "./parts.ts";
 
+/** The types of the parts in which words or thinking are streamed. */
+export const TEXT_EVENT = /^(text|reasoning)-(start|delta|end)$/;
+
 export class StreamedReply {
   /** As `doGenerate` would have returned it. */
   readonly content: any[] = [];
@@ -13,7 +16,7 @@ export class StreamedReply {
   #openParts = new Map<string, any>();
 
   add(part: any): void {
-    const [, type, phase] = /^(text|reasoning)-(start|delta|end)$/.exec(part.type) ?? [];
+    const [, type, phase] = TEXT_EVENT.exec(part.type) ?? [];
     if (type) this.#extend(type, phase === "start", part);
     else if (["tool-call", "tool-result", "file", "custom"].includes(part.type)) this.content.push(part);
     else if (part.type === "finish") this.finish = part;

@@ -33,7 +33,10 @@ function moveMarkersToAnswers(turns: readonly Turn[]): void {
   for (const [position, turn] of turns.entries()) {
     if (!isQuestion(turn)) continue;
     const answerEnd = turns[position - 1]?.content.at(-1);
-    if (marked && answerEnd) [marked.isMarked, answerEnd.isMarked] = [false, true];
+    if (marked && answerEnd) {
+      marked.isMarked = false;
+      answerEnd.isMarked = true;
+    }
     marked = turn.content.find((part) => part.isMarked);
   }
 }

@@ -2,6 +2,7 @@
 
 import { ConflictError, InvalidError } from "../errors.ts";
 import { newId } from "../identifiers.ts";
+import { iteratePages } from "../pagination.ts";
 import { MEMORY_TOOL, type ToolPromptOptions } from "../search_context.ts";
 import { checkSession, type Session } from "../session.ts";
 import { sha256 } from "../sha256.ts";
@@ -12,7 +13,6 @@ import { digestRequest, findNewMessages, findTurnStart, locateMessage, type Over
 
 /** Mostly enough for the session's last step. */
 const FIRST_PAGE_SIZE = 10;
-const PAGE_SIZE = 200;
 
 export const OPTION_NAMES = [
   "max_tokens",
@@ -167,14 +167,8 @@ export class PromptedChat {
     return later.length ? { position: -1, later, storedId: "" } : undefined;
   }
 
-  async *#iterateNewestFirst(): AsyncGenerator<MessageView, void, undefined> {
-    const pages = this.#session.messages({ order: "desc" });
-    let page = await pages.page(undefined, { limit: FIRST_PAGE_SIZE });
-    yield* page.items;
-    while (page.next_cursor) {
-      page = await pages.page(page.next_cursor, { limit: PAGE_SIZE });
-      yield* page.items;
-    }
+  #iterateNewestFirst(): AsyncIterable<MessageView> {
+    return iteratePages(this.#session.messages({ order: "desc" }), FIRST_PAGE_SIZE);
   }
 
   /**

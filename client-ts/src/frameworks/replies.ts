@@ -55,11 +55,15 @@ export function decodeReply(reply: ChatMessage, isInOpenTurn: boolean): ReplyPar
     return [...(text ? [{ text }] : []), ...calls.map((call) => ({ call }))];
   }
   let end = 0;
-  return layout.map(({ length, call_id, fields }) => ({
-    text: length === undefined ? undefined : text.slice(end, end += length),
-    call: calls.find((call) => call.id === call_id),
-    fields,
-  }));
+  return layout.map(({ length, call_id, fields }) => {
+    const start = end;
+    end += length ?? 0;
+    return {
+      text: length === undefined ? undefined : text.slice(start, end),
+      call: calls.find((call) => call.id === call_id),
+      fields,
+    };
+  });
 }
 
 /** A prompt may have shortened the reply, and another program's reasoning is no layout. */

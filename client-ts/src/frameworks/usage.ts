@@ -1,5 +1,7 @@
 /** Adds up what the calls of a model have cost. Pure. */
 
+import { isObject } from "../arguments.ts";
+
 /** Return the sum of two counts of tokens, field by field. Lists are joined, and of other values the last one stays. */
 export function addUsage<Usage>(earlier: Usage | undefined, later: Usage): Usage {
   if (typeof earlier === "number" && typeof later === "number") return earlier + later as Usage;
@@ -7,8 +9,4 @@ export function addUsage<Usage>(earlier: Usage | undefined, later: Usage): Usage
   if (!isObject(earlier) || !isObject(later)) return later ?? earlier as Usage;
   const names = Object.keys({ ...earlier, ...later });
   return Object.fromEntries(names.map((name) => [name, addUsage(earlier[name], later[name])])) as Usage;
-}
-
-function isObject(value: unknown): value is Record<string, unknown> {
-  return typeof value === "object" && value !== null;
 }

@@ -15,6 +15,7 @@ import { checkNoExtraArguments, toArray } from "../arguments.ts";
 import { formatValue } from "../call.ts";
 import type { Drafted, Role } from "../message_batches.ts";
 import { InvalidError } from "../errors.ts";
+import { buildToolCall } from "../frameworks/messages.ts";
 import { checkSession, type Session } from "../session.ts";
 import type { MessageView } from "../wire.ts";
 
@@ -76,11 +77,8 @@ function toEngramMessage(message: any): Drafted {
   const stored = withContent(message.toDict(), message);
   const text = message.text.trim() ? message.text : null;
   const role = ROLE_BY_TYPE[stored.type] ?? "assistant";
-  const calls = (message.tool_calls ?? []).filter((call: any) => call.id).map((call: any) => ({
-    id: call.id,
-    type: "function",
-    function: { name: call.name, arguments: JSON.stringify(call.args) },
-  }));
+  const callsWithId = (message.tool_calls ?? []).filter((call: any) => call.id);
+  const calls = callsWithId.map((call: any) => buildToolCall(call.id, call.name, call.args));
   const toolResult = message.tool_call_id ? { tool_call_id: message.tool_call_id, content: message.text } : {};
   return {
     role,

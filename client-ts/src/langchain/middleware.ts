@@ -40,9 +40,10 @@ export function withMemory<const Others extends readonly object[] = []>(
   options: WithMemoryOptions = {},
   ...others: Others
 ): [MemoryPart, ...Others, MemoryPart] {
-  for (const name of EXPORTS.filter((name) => typeof langChain?.[name] !== "function")) {
+  const missing = EXPORTS.find((name) => typeof langChain?.[name] !== "function");
+  if (missing) {
     throw new InvalidError(
-      `withMemory got no ${name}; its first argument is the package: import * as langchain from "langchain"`,
+      `withMemory got no ${missing}; its first argument is the package: import * as langchain from "langchain"`,
     );
   }
   if (typeof session !== "function") checkChat(session);

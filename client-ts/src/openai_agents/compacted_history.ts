@@ -10,8 +10,10 @@
 
 // deno-lint-ignore-file no-explicit-any -- the SDK's `AgentInputItem`, without a dependency on it
 
+import { isObject } from "../arguments.ts";
 import type { Drafted } from "../message_batches.ts";
 import { newId } from "../identifiers.ts";
+import { iteratePages } from "../pagination.ts";
 import type { Session } from "../session.ts";
 import type { MessageView } from "../wire.ts";
 
@@ -22,8 +24,6 @@ const BOUNDARY_FIELD = "openai_agents_history";
 
 /** In a template, `{ $from: path }` stands for the string at this path in the message. */
 const LINK_FIELD = "$from";
-
-const PAGE_SIZE = 200;
 
 interface MessageReference {
   id: string;
@@ -54,7 +54,7 @@ export class CompactedHistory {
   /** Return the last `count` entries, oldest first. */
   async latest(count = Infinity): Promise<HistoryEntry[]> {
     const entries: HistoryEntry[] = [];
-    for await (const entry of this.#iterateEntries(Math.min(count, PAGE_SIZE))) {
+    for await (const entry of this.#iterateEntries(count)) {
       if (entries.push(entry) >= count) break;
     }
     return entries.reverse();
@@ -88,7 +88,7 @@ export class CompactedHistory {
 
   /** Yield the history, newest first. */
   async *#iterateEntries(firstPageSize: number): AsyncGenerator<HistoryEntry, void, undefined> {
-    const messages = this.#iterateMessages(firstPageSize);
+    const messages = iteratePages(this.#session.messages({ order: "desc" }), firstPageSize);
     const next = async () => (await messages.next()).value ?? undefined;
     let references: MessageReference[] | undefined;
     while (!references) {
@@ -104,16 +104,6 @@ export class CompactedHistory {
       const source = older.get(id); // none if it was erased
       const item = source && (js ? resolveTemplate(js, source) : this.#toItem(source));
       if (item) yield { messageId: id, item };
-    }
-  }
-
-  async *#iterateMessages(firstPageSize: number): AsyncGenerator<MessageView, undefined, undefined> {
-    const pages = this.#session.messages({ order: "desc" });
-    let page = await pages.page(null, { limit: firstPageSize });
-    yield* page.items;
-    while (page.next_cursor) {
-      page = await pages.page(page.next_cursor, { limit: PAGE_SIZE });
-      yield* page.items;
     }
   }
 }
@@ -155,8 +145,4 @@ function resolveTemplate(template: any, message: MessageView): unknown {
 function mapValues(value: object, convert: (child: unknown) => unknown): object {
   if (Array.isArray(value)) return value.map((child) => convert(child));
   return Object.fromEntries(Object.entries(value).map(([key, child]) => [key, convert(child)]));
-}
-
-function isObject(value: unknown): value is object {
-  return typeof value === "object" && value !== null;
 }

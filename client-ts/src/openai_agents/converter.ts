@@ -19,7 +19,8 @@ export class Converter implements ModelCall {
 
   constructor(request: any) {
     checkRequest(request);
-    const { systemInstructions, input, tools, handoffs } = this.#request = request;
+    this.#request = request;
+    const { systemInstructions, input, tools, handoffs } = request;
     this.tools = [
       ...tools.filter((tool: any) => tool.type === "function"),
       ...handoffs.map((handoff: any) => ({ name: handoff.toolName, strict: handoff.strictJsonSchema })),
