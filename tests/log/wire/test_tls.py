@@ -123,9 +123,9 @@ async def call(address: str, method: str, credentials: grpc.ChannelCredentials |
         path = f"/engram.log.RaftTransport/{method}"
         try:
             if method in {*GREETINGS, "Forward"}:
-                stream: grpc.aio.StreamStreamCall[bytes, bytes] = channel.stream_stream(path)()
-                await stream.write(REQUESTS[method])
-                await stream.read()
+                # The frame goes with the call: if a separate write loses the race against a refusal,
+                # gRPC reports INTERNAL in place of the server's status.
+                await channel.unary_stream(path)(REQUESTS[method], timeout=10).read()
             else:
                 rpc: grpc.aio.UnaryUnaryMultiCallable[bytes, bytes] = channel.unary_unary(path)
                 await rpc(REQUESTS[method], timeout=10)
