@@ -25,6 +25,7 @@ export const LOOK_UP_OPTIONS: readonly string[] = [
     offset: true,
     agent_id: true,
     other_agent_ids: true,
+    shared: true,
     max_tokens: true,
     limit: true,
     recall: true,

@@ -37,10 +37,12 @@ export class Mentions {
   /**
    * Return everything that names a subject, such as "door code", with the replies that repeat it. This erases nothing.
    * `mentions` has what `forget` would erase, and `optional` what may be about something else.
+   * With `{ speaker }`, it has the messages with that `name` and the replies to them: a member's turns in a team.
    */
-  async find(subject: string, options: CallOptions = {}): Promise<wire.MentionList> {
+  async find(subject: string | { speaker: string }, options: CallOptions = {}): Promise<wire.MentionList> {
     options = checkOptions("mentions.find", options);
-    return await this.#transport.request({ ...options, ...this.#call, route: this.#routes.find, body: { subject } });
+    const body = typeof subject === "object" && subject !== null ? subject : { subject };
+    return await this.#transport.request({ ...options, ...this.#call, route: this.#routes.find, body });
   }
 
   /**

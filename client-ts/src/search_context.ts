@@ -75,6 +75,8 @@ export interface PromptOptions extends Omit<ContextOptions, "format"> {
   keep_tools?: string[];
   /** When private messages are recalled; if left out, only when the user asks for them. */
   private?: "never" | "when_asked" | "always";
+  /** Up to eight further users, such as a team, whose memory the prompt reads, too. */
+  shared?: string[];
 }
 
 /** The options of a prompt that has `tools`. */
@@ -175,6 +177,7 @@ export const PROMPT_OPTIONS: readonly string[] = [
   "tools",
   "keep_tools",
   "private",
+  "shared",
   ...CONTEXT_OPTIONS.filter((name) => name !== "format"),
 ];
 

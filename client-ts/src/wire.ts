@@ -768,6 +768,8 @@ export interface Item {
   guess?: boolean;
   /** True: a secret or a code in it is shown as `[hidden]`. */
   masked?: boolean;
+  /** The user of `shared` whose memory it is from. */
+  shared_by?: string | null;
 }
 
 /** A piece that is not shown. */
@@ -1053,6 +1055,11 @@ export interface SessionContextBody {
    */
   keep_tools?: Array<string> | null;
   /**
+   * Of a prompt or a look-up: further users, such as a team, whose memory it reads, too. Their private messages and
+   * standing wishes stay out. In a URL, give one id or a JSON list.
+   */
+  shared?: Array<string> | null;
+  /**
    * Of a prompt: adds the tool `search_memory` to `arguments`, as `tools`. Add the model's reply, and the next
    * prompt has the call's result.
    */
@@ -1139,6 +1146,11 @@ export interface PromptBody {
    */
   keep_tools?: Array<string> | null;
   /**
+   * Of a prompt or a look-up: further users, such as a team, whose memory it reads, too. Their private messages and
+   * standing wishes stay out. In a URL, give one id or a JSON list.
+   */
+  shared?: Array<string> | null;
+  /**
    * Of a prompt: adds the tool `search_memory` to `arguments`, as `tools`. Add the model's reply, and the next
    * prompt has the call's result.
    */
@@ -1218,6 +1230,11 @@ export interface ContextBody {
    */
   keep_tools?: Array<string> | null;
   /**
+   * Of a prompt or a look-up: further users, such as a team, whose memory it reads, too. Their private messages and
+   * standing wishes stay out. In a URL, give one id or a JSON list.
+   */
+  shared?: Array<string> | null;
+  /**
    * Of a prompt: adds the tool `search_memory` to `arguments`, as `tools`. Add the model's reply, and the next
    * prompt has the call's result.
    */
@@ -1284,6 +1301,11 @@ export interface LookUpBody {
   agent_id?: string | null;
   /** With `user_id` and `agent_id`: also the sessions with these agents. */
   other_agent_ids?: Array<string> | null;
+  /**
+   * Of a prompt or a look-up: further users, such as a team, whose memory it reads, too. Their private messages and
+   * standing wishes stay out. In a URL, give one id or a JSON list.
+   */
+  shared?: Array<string> | null;
   /** Of the result. Default: 1200 for a query, 5333 for a message or a chat, else 1600. */
   max_tokens?: number | null;
   /** The most matches and guesses. Each comes with the messages that it needs. */
@@ -3017,10 +3039,12 @@ export interface UserFact {
   replaces?: string | null;
 }
 
-/** A subject to look for. */
+/** A subject to look for, or a speaker. */
 export interface MentionQuery {
   /** The few words that name it, such as `door code`; a sentence must have them all, except stop words. */
-  subject: string;
+  subject?: string | null;
+  /** Instead: the messages with exactly this `name`, and the replies to them. */
+  speaker?: string | null;
 }
 
 /** Everything that mentions a subject. */
@@ -3056,7 +3080,7 @@ export interface MentionView {
   /** When it was stored. */
   at: string;
   /** Why it is listed, for programs. */
-  reason: "agent_file" | "answers" | "current_turn" | "derived" | "names" | "nearby" | "old_version" | "other_person" | "passing" | "related" | "repeats" | "same_detail" | "session_metadata" | "similar" | "summary_only" | "system_prompt" | "tool_call";
+  reason: "agent_file" | "answers" | "current_turn" | "derived" | "names" | "nearby" | "old_version" | "other_person" | "passing" | "related" | "repeats" | "reply" | "same_detail" | "session_metadata" | "similar" | "speaker" | "summary_only" | "system_prompt" | "tool_call";
   /** The same for people. */
   why: string;
   /** The `ref` of each listed message that takes it along. */

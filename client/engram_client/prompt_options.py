@@ -24,8 +24,10 @@ class PromptOptions(TypedDict, total=False):
     private: PrivateMode | None
     recall: RecallMode | None
     max_matches: int | None
+    shared: Collection[str] | Callable[[Any], Collection[str]]
+    """A function finds them in the context of a run, so that one agent can serve many users."""
     time_zone: TimeZone | Callable[[Any], TimeZone | None] | None
-    """A function finds it in the context of a run, so that one agent can serve many users."""
+    """It can be such a function, too."""
     now: datetime | None
     today: bool | None
     profile: bool
@@ -42,17 +44,16 @@ def check_prompt_options(options: PromptOptions) -> None:
 
 def resolve_prompt_options(options: PromptOptions, run_context: object) -> dict[str, Any]:
     """Return the arguments of `prompt` for one run."""
-    time_zone = options.get("time_zone")
-    if callable(time_zone):
-        return {**options, "time_zone": time_zone(run_context)}
-    return dict(options)
+    return {name: value(run_context) if callable(value) else value for name, value in options.items()}
 
 
-def encode_newer_options(
-    keep_tools: Collection[str], time_zone: TimeZone | None, **others: object
-) -> dict[str, object]:
+def list_names(names: Collection[str]) -> list[str]:
+    """Return a collection as a list. A single text is one name, and not its letters."""
+    return [names] if isinstance(names, str) else sorted(names)
+
+
+def encode_newer_options(time_zone: TimeZone | None, **others: object) -> dict[str, object]:
     """Return the fields of those options that are set. Older nodes refuse them, even as null."""
-    others["keep_tools"] = [keep_tools] if isinstance(keep_tools, str) else sorted(keep_tools)
     fields = {name: value for name, value in others.items() if value}
     if time_zone is not None:
         fields["time_zone"] = str(time_zone)

@@ -837,6 +837,8 @@ class Item(Result, frozen=True, kw_only=True, omit_defaults=True):
     """True: a memory or passage that may be unrelated, and is shown because the budget had room, or as a `plea`."""
     masked: bool = False
     """True: a secret or a code in it is shown as `[hidden]`."""
+    shared_by: str | None = None
+    """The user of `shared` whose memory it is from."""
 
 
 class LeftOut(Result, frozen=True, kw_only=True, omit_defaults=True):
@@ -1057,6 +1059,9 @@ class SessionContextBody(Result, frozen=True, kw_only=True, omit_defaults=True):
     keep_tools: list[str] | None = None
     """Of a prompt: the tools whose calls and results a long run keeps whole while they fit. In a URL, separate them by
     commas."""
+    shared: list[str] | None = None
+    """Of a prompt or a look-up: further users, such as a team, whose memory it reads, too. Their private messages and
+    standing wishes stay out. In a URL, give one id or a JSON list."""
     memory_tool: bool | None = None
     """Of a prompt: adds the tool `search_memory` to `arguments`, as `tools`. Add the model's reply, and the next prompt
     has the call's result."""
@@ -1121,6 +1126,9 @@ class PromptBody(Result, frozen=True, kw_only=True, omit_defaults=True):
     keep_tools: list[str] | None = None
     """Of a prompt: the tools whose calls and results a long run keeps whole while they fit. In a URL, separate them by
     commas."""
+    shared: list[str] | None = None
+    """Of a prompt or a look-up: further users, such as a team, whose memory it reads, too. Their private messages and
+    standing wishes stay out. In a URL, give one id or a JSON list."""
     memory_tool: bool | None = None
     """Of a prompt: adds the tool `search_memory` to `arguments`, as `tools`. Add the model's reply, and the next prompt
     has the call's result."""
@@ -1181,6 +1189,9 @@ class ContextBody(Result, frozen=True, kw_only=True, omit_defaults=True):
     keep_tools: list[str] | None = None
     """Of a prompt: the tools whose calls and results a long run keeps whole while they fit. In a URL, separate them by
     commas."""
+    shared: list[str] | None = None
+    """Of a prompt or a look-up: further users, such as a team, whose memory it reads, too. Their private messages and
+    standing wishes stay out. In a URL, give one id or a JSON list."""
     memory_tool: bool | None = None
     """Of a prompt: adds the tool `search_memory` to `arguments`, as `tools`. Add the model's reply, and the next prompt
     has the call's result."""
@@ -1250,6 +1261,9 @@ class LookUpBody(Result, frozen=True, kw_only=True, omit_defaults=True):
     """Only the sessions with this agent; also its files."""
     other_agent_ids: list[str] | None = None
     """With `user_id` and `agent_id`: also the sessions with these agents."""
+    shared: list[str] | None = None
+    """Of a prompt or a look-up: further users, such as a team, whose memory it reads, too. Their private messages and
+    standing wishes stay out. In a URL, give one id or a JSON list."""
     max_tokens: int | None = None
     """Of the result. Default: 1200 for a query, 5333 for a message or a chat, else 1600."""
     limit: int | None = None
@@ -3111,10 +3125,12 @@ class UserFact(Result, frozen=True, kw_only=True, omit_defaults=True):
 
 
 class MentionQuery(Result, frozen=True, kw_only=True, omit_defaults=True):
-    """A subject to look for."""
+    """A subject to look for, or a speaker."""
 
-    subject: str
+    subject: str | None = None
     """The few words that name it, such as `door code`; a sentence must have them all, except stop words."""
+    speaker: str | None = None
+    """Instead: the messages with exactly this `name`, and the replies to them."""
 
 
 class MentionList(Result, frozen=True, kw_only=True, omit_defaults=True):

@@ -94,7 +94,7 @@ class PruningQuery(NamedTuple):
     """Empty: the long-term store is not asked."""
     where: Condition | None = None
     own_sessions: Collection[int] = ()
-    """Keys of sessions that come first in a wide scope: those of the user who asks."""
+    """Keys of sessions that come first: those of the user who asks, among other users' sessions."""
     top_k: int = 0
     """The hits that the caller is to get, if all are from these sessions."""
     horizon: int = PRESENT
@@ -127,18 +127,19 @@ class ScopePruner:
         self._neighbours = neighbours
         self._rows_max = rows_max
 
-    def needs_pruning(self, scope: Sequence[SessionRow]) -> bool:
-        """Return whether not all of `scope` can be searched together."""
+    def needs_pruning(self, scope: Sequence[SessionRow], shared_users: Collection[str] = ()) -> bool:
+        """Return whether not all of `scope` can be searched together. One with shared memories has the limits of one user."""
         session_count, message_count = _count_scope(scope)
         if session_count > 1 and message_count > self._rows_max:
             return True
-        return session_count > SCOPE_SESSIONS_MAX and (session_count > USER_SESSIONS_MAX or has_many_users(scope))
+        if session_count > USER_SESSIONS_MAX:
+            return True
+        return session_count > SCOPE_SESSIONS_MAX and not shared_users and has_many_users(scope)
 
     async def choose_sessions(self, scope: Sequence[SessionRow], query: PruningQuery) -> PrunedScope:
         """Return which sessions of `scope` to search. Those in which no message can match the filter get what is left, for the statistics."""
-        own: list[SessionRow] = []
+        own = _sort_latest_first(session for session in scope if session.session_key in query.own_sessions)
         if isinstance(scope, WideScope):
-            own = _sort_latest_first(session for session in scope if session.session_key in query.own_sessions)
             scope, nearest, is_complete = await self._read_candidates(scope, query)
             matching = _select_matching(scope, query.where)
         else:

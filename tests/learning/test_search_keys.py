@@ -8,6 +8,7 @@ import pytest
 
 from engram.inference.builtin_embedder import BuiltinEmbedder
 from engram.projections.primary.rows import EmbeddingSpace
+from engram.recall.index.recall_vectors import ScopeMessages
 from engram.recall.index.vectors import Similarities
 from engram.recall.ranking.search_keys import KEY_SPACE, KeyedRows, KeyIndex, MessageKeys, SearchKey
 
@@ -110,7 +111,9 @@ def test_with_another_model_a_near_key_ranks_high_and_an_unrelated_one_does_not(
     cosines = np.array([0.75, 0.75, 0.76, 0.77, 0.78, 0.79], np.float32)
     spaces = np.full(6, sorted(vectors).index(other), np.uint8)
 
-    KeyedRows(keys, 2**32 + np.arange(6), 6).raise_cosines(Similarities(cosines, np.ones(6, bool), spaces), vectors)
+    KeyedRows(keys, ScopeMessages(2**32 + np.arange(6)), 6).raise_cosines(
+        Similarities(cosines, np.ones(6, bool), spaces), vectors
+    )
 
     assert cosines[0] > 0.79 > cosines[1]
 

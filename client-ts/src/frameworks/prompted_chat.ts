@@ -21,6 +21,7 @@ export const OPTION_NAMES = [
   "memory_role",
   "keep_tools",
   "private",
+  "shared",
   "recall",
   "max_matches",
   "time_zone",

@@ -39,18 +39,21 @@ class AsyncMentions:
         self._path_id = path_id
         self._owner = owner
 
-    async def find(self, subject: str) -> MentionList:
+    async def find(self, subject: str | None = None, *, speaker: str | None = None) -> MentionList:
         """Return everything that names a subject, such as "door code", with the replies that repeat it. This erases nothing.
 
         Iterate over the result for what `forget` would erase. Its `optional` has what may be about something else.
+        With `speaker` instead, it has the messages with that `name` and the replies to them: a member's turns in a team.
 
         Raises:
             InvalidError: The subject is empty, or has only words like "that".
         """
         refuse_bytes("subject", subject)
+        refuse_bytes("speaker", speaker)
+        query = {name: value for name, value in (("subject", subject), ("speaker", speaker)) if value is not None}
         call = ApiCall(
             route=self._routes.find, read_response=_read_list, path_params=[self._path_id], owner=self._owner,
-            body=encode_json({"subject": subject}), read_timeout_s=WORK_TIMEOUT_S,
+            body=encode_json(query), read_timeout_s=WORK_TIMEOUT_S,
         )  # fmt: skip
         return await self._transport.request(call)
 

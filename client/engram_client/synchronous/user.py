@@ -34,7 +34,7 @@ from engram_client.owner_queries import (
     build_search_params,
 )
 from engram_client.prompt import Prompt, PromptFormat
-from engram_client.prompt_options import PrivateMode, TimeZone
+from engram_client.prompt_options import PrivateMode, TimeZone, list_names
 from engram_client.synchronous.backup_export import stream_download
 from engram_client.synchronous.facts import unpin_fact
 from engram_client.synchronous.files import Files
@@ -254,6 +254,7 @@ class User:
         tools: Sequence[object] = (),
         keep_tools: Collection[str] = (),
         private: PrivateMode | None = None,
+        shared: Collection[str] = (),
         time_zone: TimeZone | None = None,
         max_tokens: int = 8000,
         recall: RecallMode | None = None,
@@ -274,6 +275,7 @@ class User:
             format, system=system, cache_markers=cache_markers, max_tokens=max_tokens, recall=recall, max_matches=max_matches,
             long_term_top_k=long_term_top_k, now=now, today=today, profile=profile, files=files, as_of=as_of, explain=explain,
             memory_role=memory_role, memory_tool=memory_tool, tools=tools, keep_tools=keep_tools, private=private, time_zone=time_zone,
+            shared=shared,
         )  # fmt: skip
 
     def look_up(
@@ -289,6 +291,7 @@ class User:
         offset: int = 0,
         agent_id: str | None = None,
         other_agent_ids: Sequence[str] = (),
+        shared: Collection[str] = (),
         max_tokens: int | None = None,
         limit: int | None = None,
         recall: RecallMode | None = None,
@@ -314,6 +317,7 @@ class User:
             "brief": brief, "read": read, "offset": offset, "agent_id": agent_id, "other_agent_ids": other_agent_ids or None,
             "max_tokens": max_tokens, "limit": limit, "recall": recall, "private": private, "files": files, "profile": profile,
             "now": now and format_time(now, "now"), "time_zone": time_zone and str(time_zone),
+            "shared": list_names(shared) if shared else None,
         }  # fmt: skip
         call = ApiCall(
             route=routes.LOOK_UP,

@@ -45,6 +45,8 @@ class StandardClaims(msgspec.Struct, frozen=True):
     exp: float
     nbf: float = 0
     engram_tenant: str = TENANT_DEFAULT
+    engram_shared: str | list[str] = []
+    """Further users whom its prompts may read. Some issuers write a list of one as a string."""
 
 
 class TokenGrant(NamedTuple):
@@ -80,6 +82,7 @@ def parse_claims(data: bytes, policy: IssuerPolicy) -> TokenGrant:
         None,
         reach,
         int(1000 * claims.exp),
+        frozenset(_claim_strings(claims.engram_shared)),
     )
     return TokenGrant(access, claims.nbf, claims.exp)
 

@@ -1,11 +1,11 @@
 """What a request may do, and in whose memory."""
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from collections.abc import Set as AbstractSet
 from functools import cache
 from typing import Final, Literal, NamedTuple, Self, get_args
 
-from engram.errors import NotFoundError
+from engram.errors import ForbiddenError, NotFoundError
 from engram.events import TENANT_DEFAULT, Right, SessionRestriction
 from engram.projections.state_machine.key_state import ApiKey
 
@@ -58,6 +58,8 @@ class Access(NamedTuple):
     """The sessions of the tenant that it can access: those of the key, or fewer if a token restricts them."""
     expires_at_ms: int | None = None
     """When the key or the token expires; None: never."""
+    shared: AbstractSet[str] = frozenset()
+    """The users besides that of `reach` whose memory its prompts and look-ups may read."""
 
     @classmethod
     def from_key(cls, key: ApiKey) -> Self:
@@ -87,6 +89,19 @@ class Access(NamedTuple):
     def can_see_session(self, session_id: str, user_id: str | None, agent_id: str | None) -> bool:
         """Return whether it sees a session of the tenant that has this owner."""
         return self.reach.allows(session_id, user_id, agent_id)
+
+    def check_shared(self, user_ids: Iterable[str]) -> None:
+        """Check that its prompts and look-ups may read the memory of these users.
+
+        Raises:
+            ForbiddenError: They may not, whether or not such a user exists.
+        """
+        for user_id in user_ids:
+            if self.reach.user_id not in {None, user_id} and user_id not in self.shared:
+                raise ForbiddenError(
+                    f"shared has {user_id!r}, but the key or token is restricted to the user {self.reach.user_id!r}; "
+                    "it takes a token that names this memory: `engram key token --shared`, or the claim `engram_shared` of your issuer"
+                )
 
     def check_session_prefix(self, session_id: str) -> None:
         """Check that the id of a session has the prefix that the key is limited to.

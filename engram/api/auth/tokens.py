@@ -47,6 +47,8 @@ class TokenClaims(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fiel
     user_id: NonEmptyText | UnsetType = UNSET
     agent_id: NonEmptyText | UnsetType = UNSET
     session_prefix: NonEmptyText | UnsetType = UNSET
+    shared: tuple[NonEmptyText, ...] | UnsetType = UNSET
+    """Users whom the prompts of `user_id` may read. The key must reach them."""
 
 
 class VerifiedToken(NamedTuple):
@@ -153,9 +155,13 @@ def restrict_access(access: Access, claims: TokenClaims) -> Access:
             "session_prefix", key_reach.session_prefix, claims.session_prefix, str.startswith
         ),
     )
+    shared = frozenset(claims.shared or ())
+    if key_reach.user_id is not None and shared - {key_reach.user_id}:
+        raise UnauthenticatedError("the token claims shared memories, but its key is limited to one user")
     return access._replace(
         rights=rights & MEMORY_RIGHTS if reach.is_limited else rights,
         reach=reach,
+        shared=shared,
         expires_at_ms=token_expiry_ms(access, claims.exp),
     )
 

@@ -7,7 +7,7 @@ from typing import Annotated, Final
 import msgspec
 from msgspec import Meta, Struct
 
-from engram.api.handlers.context import parse_owner, resolve_time_zone
+from engram.api.handlers.context import parse_owner, parse_shared, resolve_time_zone
 from engram.api.handlers.recalls import record_recall
 from engram.api.http.parameters import IdParam, TimeParam
 from engram.api.http.responses import Reply, json_reply
@@ -15,7 +15,7 @@ from engram.api.http.times import parse_time
 from engram.api.query_params import AsOfQuery
 from engram.api.request_context import QueryContext
 from engram.api.route import READ_PROBLEMS, Route
-from engram.api.schemas.context import OtherAgentIds
+from engram.api.schemas.context import OtherAgentIds, SharedUsers
 from engram.errors import InvalidError
 from engram.limits import check_id
 from engram.recall.context.request import ContextOwner, ContextRequest, FilesMode, PrivateMode, RecallMode
@@ -48,6 +48,7 @@ class LookUpBody(Struct, kw_only=True, forbid_unknown_fields=True):
     offset: Annotated[int, Meta(ge=0, description="The `next_offset` of the previous page.")] | None = None
     agent_id: Annotated[IdParam, Meta(description="Only the sessions with this agent; also its files.")] | None = None
     other_agent_ids: OtherAgentIds | None = None
+    shared: SharedUsers | None = None
     max_tokens: (
         Annotated[
             int,
@@ -102,6 +103,7 @@ async def look_up(ctx: QueryContext[AsOfQuery]) -> Reply:
         files=body.files or "relevant",
         recall=body.recall or ctx.node.recall_mode,
         private=body.private or "when_asked",
+        shared=parse_shared(body.shared),
     )
     tokens_max = body.max_tokens or choose_size(arguments, PROMPT_TOKENS)
     result = await ctx.memory.look_up(LookUpRequest(arguments, context, tokens_max, body.limit))

@@ -2,7 +2,8 @@
 
 import asyncio
 import re
-from collections.abc import Sequence
+from collections.abc import Awaitable, Callable, Sequence
+from functools import partial
 from typing import Final, cast
 
 import msgspec
@@ -47,6 +48,8 @@ async def find_user_mentions(context: QueryContext[ReadQuery]) -> Reply:
 
     It reads all kinds of memory and their old versions, as far as the key sees them. More than 20 000 `mentions` are 413
     `answer_too_large`; `optional` is cut to what is left of that limit. For an unknown user the list is empty.
+
+    With `speaker`, it lists what one member has said in a team's memory instead.
     """
     return await _find(context, MentionScope("user", context.path_params[0]))
 
@@ -71,7 +74,7 @@ async def forget_session_mentions(context: RequestContext) -> Reply:
 
 
 async def _find(context: RequestContext, scope: MentionScope) -> Reply:
-    subject = Subject((await context.read_body(_query_decoder)).subject, context.check_connected)
+    find = _choose_finder(context, scope, await context.read_body(_query_decoder))
     context.request[ENDLESS_STREAM_KEY] = True  # so a client that closes its side of the connection has gone
     context.release_slots()
     slots = context.node.fair_queue.mention_slots
@@ -79,10 +82,22 @@ async def _find(context: RequestContext, scope: MentionScope) -> Reply:
         await slots.acquire(context.access.tenant, 0)
     try:
         await context.wait_for_acknowledged_writes()
-        mentions = await context.memory.mentions.find(scope, subject)
+        mentions = await find()
         return json_reply(await asyncio.to_thread(_view_list, mentions, _hash_scope(context, scope)))
     finally:
         slots.release()
+
+
+def _choose_finder(
+    context: RequestContext, scope: MentionScope, query: MentionQuery
+) -> Callable[[], Awaitable[Sequence[Mention]]]:
+    if query.subject is not None and query.speaker is not None:
+        raise InvalidError("subject and speaker are both given; it takes one or the other")
+    if query.speaker is not None:
+        return partial(context.memory.mentions.find_turns, scope, query.speaker, context.check_connected)
+    if query.subject is None:
+        raise InvalidError("subject is missing; it takes a subject or a speaker")
+    return partial(context.memory.mentions.find, scope, Subject(query.subject, context.check_connected))
 
 
 def _view_list(mentions: Sequence[Mention], tag: str) -> MentionList:

@@ -6,7 +6,7 @@ replaced in the very moment of its deletion.
 
 import asyncio
 from collections import Counter, defaultdict
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from typing import Final, Literal, NamedTuple
 
@@ -23,7 +23,7 @@ from engram.projections.primary.queries import NO_LIMIT, messages_at
 from engram.projections.primary.rows import FactRow, MessageRow, RecordRow, SessionRow, SummaryRow
 from engram.recall.context.inputs import read_file_sessions
 from engram.recall.mentions.items import KIND_BY_COLLECTION, ItemRef, build_ref
-from engram.recall.mentions.reader import find_mentions
+from engram.recall.mentions.reader import find_mentions, find_turns
 from engram.recall.mentions.selection import Mention
 from engram.recall.mentions.subject import Subject
 from engram.writes.note_deletions import add_note_deletions
@@ -55,6 +55,13 @@ class TenantMentions(MemoryWriter):
             agents = list_readable_owners(None, [session.agent_id for session in sessions], self._access.reach)
             sessions += await read_file_sessions(reads, self.tenant, agents)
         return await find_mentions(reads, self._services.log, sessions, subject, await self.now_ms())
+
+    async def find_turns(
+        self, scope: MentionScope, speaker: str, check_cancelled: Callable[[], None]
+    ) -> Sequence[Mention]:
+        """Return what a speaker has said in the sessions that the key sees, with the replies."""
+        sessions = list(filter(self._is_visible, await self._read_sessions(scope)))
+        return await find_turns(self._services.reads, sessions, speaker, check_cancelled)
 
     async def forget(self, scope: MentionScope, refs: Sequence[ItemRef]) -> Counter[Fate]:
         """Delete the items that still have these versions, and count what became of them.

@@ -17,6 +17,8 @@ EXPLANATIONS: Final[Mapping[Reason, str]] = {
     "answers": "It answers or corrects a message about the subject.",
     "tool_call": "It is a part of a tool call that is listed.",
     "derived": "It was made from a listed message, and is erased with it.",
+    "speaker": "The speaker said it.",
+    "reply": "It replies to the speaker.",
     "similar": "It has a similar word, or only a part of the subject in one sentence.",
     "other_person": "It has the subject's words, but seems to be about somebody else.",
     "nearby": "It belongs to an exchange about the subject, but does not name it.",
@@ -33,15 +35,25 @@ EXPLANATIONS: Final[Mapping[Reason, str]] = {
 
 
 class MentionQuery(Struct, kw_only=True, forbid_unknown_fields=True):
-    """A subject to look for."""
+    """A subject to look for, or a speaker."""
 
-    subject: Annotated[
-        str,
-        Meta(
-            description="the few words that name it, such as `door code`; a sentence must have them all, except stop words",
-            extra_json_schema={"minLength": 1, "maxLength": SUBJECT_CHARACTERS_MAX},
-        ),
-    ]
+    subject: (
+        Annotated[
+            str,
+            Meta(
+                description="the few words that name it, such as `door code`; a sentence must have them all, except stop words",
+                extra_json_schema={"minLength": 1, "maxLength": SUBJECT_CHARACTERS_MAX},
+            ),
+        ]
+        | None
+    ) = None
+    speaker: (
+        Annotated[
+            str,
+            Meta(min_length=1, description="instead: the messages with exactly this `name`, and the replies to them"),
+        ]
+        | None
+    ) = None
 
 
 class MentionView(Struct, kw_only=True):

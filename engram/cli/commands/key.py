@@ -34,6 +34,7 @@ class KeyOptions(msgspec.Struct, frozen=True, kw_only=True):
     user_id: str | None = None
     agent_id: str | None = None
     prefix: str | None = None
+    shared: list[str] | None = None
     days: int | None = None
     key_id: str = ""
     overlap_s: int = 0
@@ -84,6 +85,7 @@ def _print_token(options: KeyOptions, out: TextIO, progress: ProgressReporter) -
         "user_id": options.user_id,
         "agent_id": options.agent_id,
         "session_prefix": options.prefix,
+        "shared": options.shared,
     }
     expires_s = SystemClock().now_ms() // 1000 + 3600 * options.hours
     claims = {"exp": expires_s, **{name: value for name, value in restrictions.items() if value}}

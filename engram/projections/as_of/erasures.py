@@ -25,13 +25,15 @@ class ErasingEntry(NamedTuple):
     """Its time, if it erases messages of the session itself."""
 
 
-async def list_erasures(reads: PastReads, session: SessionRow, after: int) -> Sequence[ErasingEntry]:
-    """Return the erasures after an index in a session, in all of its user's memory, and in its agent's files."""
-    tenant, user_id, erasures = session.tenant, session.user_id, list[ErasingEntry]()
+async def list_erasures(
+    reads: PastReads, session: SessionRow, after: int, shared: Sequence[str] = ()
+) -> Sequence[ErasingEntry]:
+    """Return the erasures after an index in a session, in its agent's files, and in all memory of its user and the `shared` ones."""
+    tenant, erasures = session.tenant, list[ErasingEntry]()
     files = session.agent_id and await reads.session(files_session_id("agent", session.agent_id), tenant)
     keys = [row.session_key for row in (session, files) if row]
     indexes = {index for key in keys for index in await reads.timeline(key, after=after, limit=ENTRIES_MAX + 1)}
-    if user_id is not None:
+    for user_id in filter(None, [session.user_id, *shared]):
         indexes.update(await reads.run_query(partial(user_entry_indexes, tenant=tenant, user_id=user_id, after=after)))
         query = partial(list_deletion_indexes, user_digest=user_digest(tenant, user_id), after=after)
         erasures += map(ErasingEntry, await reads.run_query(partial(query, up_to=reads.horizon), is_small=True))

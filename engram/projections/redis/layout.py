@@ -178,7 +178,9 @@ def decode_header(data: bytes | None) -> tuple[SessionHeader, SessionRow] | None
 
 def encode_message(row: MessageRow) -> bytes:
     """Return the list's element for a message."""
-    return _encode(row._asdict())
+    fields = row._asdict()
+    del fields["shared_by"]
+    return _encode(fields)
 
 
 def encode_facts(rows: Sequence[FactRow]) -> dict[str, bytes]:

@@ -49,6 +49,7 @@ def admit_candidates(
         hits=hits,
         reserve=memories[len(hits) :],
         guess_tokens=inputs.guess_tokens,
+        shared_guess_tokens=inputs.shared_guess_tokens,
         long_answer_tokens=request.long_answer_tokens,
         completion_tokens=request.completion_tokens,
         unrelated=[*uninformative, *request.without.filter_hits(selection.unrelated)] if request.explain else [],
@@ -108,11 +109,15 @@ def _add_guesses(
     cut = partial(cut_guess, finder=PassageFinder(inputs.question_text), count_tokens=inputs.count_tokens)
     annotate = partial(notes.messages.annotate, time_zone=candidates.time_zone, count_tokens=inputs.count_tokens)
     long_answers = map(cut, admission.admit_long_answers(group_guesses(selection.long_answers)))
-    guesses = map(cut, admission.admit_guesses(group_guesses(selection.guesses)))
+    own = [hit for hit in selection.guesses if hit.session.user_id not in inputs.sources.shared]
+    shared = [hit for hit in selection.guesses if hit.session.user_id in inputs.sources.shared]
+    guesses: list[list[SearchHit]] = []
+    for hits, tokens in ((own, inputs.guess_tokens), (shared, inputs.shared_guess_tokens)):
+        guesses += take_guesses(map(cut, admission.admit_guesses(group_guesses(hits))), tokens)
     return replace(
         candidates,
         long_answers=[annotate(group) for group in long_answers],
-        guesses=[annotate(group) for group in take_guesses(guesses, inputs.guess_tokens) if group],
+        guesses=[annotate(group) for group in guesses if group],
     )
 
 
@@ -183,6 +188,6 @@ def _add_records_of_admission(
         pleas=[finish(hits) for hits in pleas],
         expected_pleas=admission.list_expected_pleas() if needs_pleas else (),
         companions={key: finish(hits) for key, hits in companions.items()},
-        withheld=withheld,
-        unrelated=[hit for hit in unrelated if message_key(hit.message) not in withheld_keys],
+        withheld=list(map(admission.mask_reported, withheld)),
+        unrelated=[admission.mask_reported(hit) for hit in unrelated if message_key(hit.message) not in withheld_keys],
     )

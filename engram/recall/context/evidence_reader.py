@@ -61,6 +61,7 @@ async def read_evidence(
         wishes=Wishes(instructions.in_force, instructions.ended, noted.wish_quotes, ended_wishes),
         pleas=_choose_pleas(inputs, result.standing.pleas, secrets, has_standing_pleas=has_standing_pleas),
         partners=await run_on_messages(partial(group_partners, partners, texts), messages),
+        shared_users=sources.shared.keys(),
     )
 
 
@@ -91,13 +92,13 @@ async def _read_ended_sources(reads: ContextReads, inputs: ContextInputs, hits: 
 async def _read_other_prompts(
     reads: ContextReads, sources: ContextSources, hits: Sequence[SearchHit]
 ) -> set[MessageKey]:
-    """Return the keys of the system prompts of the hits' sessions. A session without a prompt may recall them."""
-    if not sources.opening:
-        return set()
-    last_ordinals = dict(sorted([message_key(hit.message) for hit in hits if hit.message.role == "system"]))
+    """Return the keys of the system prompts of the hits' sessions. A session without a prompt may recall its user's."""
+    others = [hit for hit in hits if sources.opening or sources.get_shared_owner(hit.session)]
+    last_ordinals = dict(sorted([message_key(hit.message) for hit in others if hit.message.role == "system"]))
+    if sources.opening:
+        last_ordinals.pop(sources.opening[0].session_key, None)
     return {
         message_key(message)
         for session_key, last_ordinal in last_ordinals.items()
-        if session_key != sources.opening[0].session_key
         for message in await reads.opening_messages(session_key, last_ordinal + 1)
     }

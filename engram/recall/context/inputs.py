@@ -1,12 +1,15 @@
 """The inputs that all kinds of memory share: the conversation, the question, and the sessions that a context may be made of.
 
 A key's restriction is applied here. The key may read every session in `ContextInputs`, so code that reads from these needs no check of its own.
+Of a shared memory, the ranking hides the private messages.
 """
 
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from datetime import UTC, tzinfo
 from operator import attrgetter
 from typing import NamedTuple, Protocol, TypeAlias, TypeVar
+
+from msgspec.structs import replace
 
 from engram.errors import NotFoundError
 from engram.events import SessionRestriction
@@ -80,6 +83,20 @@ class ContextReads(MessageReads, ConversationReads, Protocol):
         """Return the result of calling `derive` with the notes of an owner; None if there are none."""
 
 
+class SharedMemory(NamedTuple):
+    """The sessions of another user that a request reads."""
+
+    sessions: Sequence[SessionRow]
+    home: SessionRow | None
+
+
+class WholeMemories(NamedTuple):
+    """The memories of which a prompt shows all messages that could be guessed, so that none need be ranked as a guess."""
+
+    has_own: bool = False
+    shared: tuple[str, ...] = ()
+
+
 class ContextSources(NamedTuple):
     """The sessions that a context may be made of."""
 
@@ -109,6 +126,18 @@ class ContextSources(NamedTuple):
     """For the context of an owner: the last messages of the caller's conversation, which are not shown."""
     file_sessions: Sequence[SessionRow] = ()
     """Those with the files of the user and of the agent."""
+    shared: Mapping[str, SharedMemory] = {}
+    """By their users. `scope`, `user_sessions` and `file_sessions` have their sessions, too."""
+
+    @property
+    def readable_session_keys(self) -> list[int]:
+        """Of the sessions whose messages may be guessed and looked up."""
+        shared_keys = (row.session_key for memory in self.shared.values() for row in memory.sessions)
+        return [*self.own_session_keys, *shared_keys]
+
+    def get_shared_owner(self, session: SessionRow) -> str | None:
+        """Return the user of a session, if it belongs to a shared memory."""
+        return session.user_id if session.user_id in self.shared else None
 
     @property
     def has_other_users(self) -> bool:
@@ -134,8 +163,14 @@ class ContextInputs(NamedTuple):
     """As in `SearchRequest`."""
     mask_codes: bool = False
     """`ENGRAM_MASK_CODES`."""
-    has_whole_memory: bool = False
-    """Whether a prompt shows all messages that could be guessed, so that none need be ranked as a guess."""
+    whole: WholeMemories = WholeMemories()
+
+    @property
+    def shared_guess_tokens(self) -> int:
+        """What shared memories get on top of `guess_tokens`. In the same room they would push out the user's own."""
+        if self.sources.shared.keys() <= set(self.whole.shared):
+            return 0
+        return self.guess_tokens if self.request.recall == "full" else self.guess_tokens // 2
 
     @property
     def question_text(self) -> str:
@@ -171,8 +206,13 @@ class SourceLoader(NamedTuple):
         """
         if isinstance(request.target, ContextOwner):
             sources = await self._load_for_owner(request.target, request)
+            own_id = request.target.user_id
         else:
             sources = await self._load_for_session(request.target, request)
+            own_id = None if sources.session is None else sources.session.user_id
+        for user_id in request.shared:
+            if user_id != own_id:
+                sources = await self._add_shared(sources, user_id, request)
         user_facts = await self.short_term.facts(sources.user_sessions)
         return sources._replace(user_facts=user_facts) if user_facts else sources
 
@@ -259,6 +299,22 @@ class SourceLoader(NamedTuple):
             note_owner=find_note_owner(self.tenant, owner.user_id, None, known),
             previous_turns=await self._read_previous_turns(owner, request.conversation),
             file_sessions=await self._read_file_sessions(request, owner.user_id, agent_ids, known),
+        )
+
+    async def _add_shared(self, sources: ContextSources, user_id: str, request: ContextRequest) -> ContextSources:
+        """Add the memory of another user. Of the key's restriction, only that to a user is lifted."""
+        reach = replace(self.reach, user_id=user_id)
+        sessions = await read_sessions_within(self.reads, self.tenant, reach)
+        if not sessions:
+            return sources
+        home = await _read_session(self.reads, self.tenant, home_session_id(user_id), sessions)
+        file_owners = () if request.files == "off" else list_readable_owners(user_id, [], reach)
+        file_sessions = await read_file_sessions(self.reads, self.tenant, file_owners, sessions)
+        return sources._replace(
+            scope=[*sources.scope, *sessions],
+            user_sessions=[*sources.user_sessions, *(row for row in sessions if row.fact_count)],
+            file_sessions=[*sources.file_sessions, *file_sessions],
+            shared={**sources.shared, user_id: SharedMemory(sessions, home)},
         )
 
     async def _read_previous_turns(self, owner: ContextOwner, session_id: str | None) -> Sequence[MessageRow]:

@@ -138,6 +138,8 @@ class PassageQuery(NamedTuple):
     """The user's in this conversation, the latest first."""
     days: TimeSpan | None = None
     """Passages that are dated outside these days are not chosen."""
+    shared_users: Collection[str] = ()
+    """Their files were added by other people, so "this" means none of them."""
 
 
 class ChosenPassage(NamedTuple):
@@ -309,7 +311,8 @@ def _find_meant_passages(
     blocks, request = [block for _, block in scope.blocks], query.request or query.text
     named, rest = _find_named_files(blocks, starts, query.text)
     if not named:
-        files, words = find_referenced_files(_list_files(scope, starts), request, query.now_ms, query.topic_index)
+        entries = _list_files(scope, starts, query.shared_users)
+        files, words = find_referenced_files(entries, request, query.now_ms, query.topic_index)
         named, rest = [file.positions for file in files], words if files else rest
     asked = find_asked_spans(request, query.local_now_ms or query.now_ms)
     dated = [
@@ -423,13 +426,12 @@ def _compute_file_fits(cosines: Floats, file_sizes: Numbers) -> Floats:
     return fits
 
 
-def _list_files(scope: FileScope, starts: Sequence[int]) -> Iterator[FileEntry]:
+def _list_files(scope: FileScope, starts: Sequence[int], shared_users: Collection[str] = ()) -> Iterator[FileEntry]:
     for (session, block), start in zip(scope.blocks, starts, strict=False):
+        is_own = session.user_id is not None and session.user_id not in shared_users
         for name, span in block.file_spans.items():
             first, positions = block.passages[span.start], range(start + span.start, start + span.stop)
-            yield FileEntry(
-                normalize_name(name), positions, first.when_ms, first.log_index, session.user_id is not None
-            )
+            yield FileEntry(normalize_name(name), positions, first.when_ms, first.log_index, is_own)
 
 
 def _find_named_files(blocks: Sequence[PassageBlock], starts: Sequence[int], question: str) -> tuple[list[range], str]:

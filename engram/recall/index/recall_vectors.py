@@ -20,6 +20,19 @@ ORDINAL_BITS: Final = 32
 Int64s = npt.NDArray[np.int64]
 
 
+class ScopeMessages:
+    """Finds messages among the rows of a scope. Each has session key and ordinal in one number."""
+
+    def __init__(self, messages: Int64s) -> None:
+        self._order = messages.argsort(kind="stable")  # they ascend only within each memory
+        self._sorted = messages[self._order]
+
+    def find_rows(self, messages: Int64s) -> Int64s:
+        """Return the row of each; -1 if it has none."""
+        places = np.minimum(self._sorted.searchsorted(messages), len(self._sorted) - 1)
+        return np.where(self._sorted[places] == messages, self._order[places], -1)
+
+
 class _VectorTable(NamedTuple):
     """Vectors in order of their messages; arrays of one length."""
 
@@ -66,11 +79,11 @@ class MessageVectors:
         visible = _select(self._table.log_indexes <= horizon)
         return MessageVectors(_VectorTable._make(array[visible] for array in self._table))
 
-    def locate(self, messages: Int64s) -> QuantizedVectors:
-        """Return the vectors with their rows in a scope. `messages` has session key and ordinal of each row, ascending."""
+    def locate(self, messages: ScopeMessages) -> QuantizedVectors:
+        """Return the vectors with their rows in a scope."""
         numbers, scales, keys, _ = self._table
-        rows = np.minimum(messages.searchsorted(keys), len(messages) - 1)
-        present = _select((messages[rows] == keys) & (scales > 0))
+        rows = messages.find_rows(keys)
+        present = _select((rows >= 0) & (scales > 0))
         return QuantizedVectors(numbers[present], scales[present], rows[present].astype(np.uint32))
 
 

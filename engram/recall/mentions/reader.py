@@ -1,4 +1,4 @@
-"""Reads everything that some sessions store, and lists what mentions a subject."""
+"""Reads everything that some sessions store, and lists what mentions a subject, or what a speaker has said."""
 
 import asyncio
 from bisect import bisect_left, bisect_right
@@ -11,7 +11,7 @@ from engram.events import FILE_PARTS_COLLECTION, RecordPut
 from engram.files.records import list_record_names
 from engram.projections.as_of.records import find_old_version_indexes
 from engram.projections.entries import LogEntry, ReadableLog, decode_entry, read_entries_at
-from engram.projections.primary.queries import NO_LIMIT, message_texts, messages_at
+from engram.projections.primary.queries import NO_LIMIT, message_labels, message_texts, messages_at
 from engram.projections.primary.reads import PrimaryReads
 from engram.projections.primary.rows import MessageRow, RecordRow, SessionRow
 from engram.projections.state_machine.state import slot_log_index
@@ -25,7 +25,7 @@ from engram.recall.mentions.items import (
     build_session_item,
     extract_record_text,
 )
-from engram.recall.mentions.selection import Mention, select_mentions
+from engram.recall.mentions.selection import Mention, select_mentions, select_turns
 from engram.recall.mentions.subject import Sentence, Subject
 
 PAGE_MESSAGES: Final = 1_024
@@ -47,6 +47,24 @@ async def find_mentions(
             async for entry in read_entries_at(log, indexes):
                 old_versions |= await asyncio.to_thread(_match_old_versions, entry, by_name, subject)
     return await asyncio.to_thread(select_mentions, items, subject, old_versions, now_ms)
+
+
+async def find_turns(
+    reads: PrimaryReads, sessions: Sequence[SessionRow], speaker: str, check_cancelled: Callable[[], None]
+) -> list[Mention]:
+    """Return the messages with this `name` in these sessions, with their replies."""
+    items: list[Item] = []
+    said: set[Item] = set()
+    for session in sessions:
+        check_cancelled()
+        labels = await reads.run_query(
+            partial(message_labels, session_key=session.session_key, first=0, limit=NO_LIMIT)
+        )
+        if ordinals := {str(row.ordinal) for row in labels if row.name == speaker}:
+            session_items = await _read_items(reads, session, check_cancelled)
+            said.update(item for item in session_items if item.ref.kind == "message" and item.ref.name in ordinals)
+            items += session_items
+    return await asyncio.to_thread(select_turns, items, said)
 
 
 async def _read_items(reads: PrimaryReads, session: SessionRow, check_cancelled: Callable[[], None]) -> list[Item]:

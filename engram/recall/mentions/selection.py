@@ -8,8 +8,8 @@ except Swedish.
 
 import re
 from collections import Counter, defaultdict
-from collections.abc import Iterator, Mapping, Sequence
-from itertools import groupby, pairwise
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from itertools import dropwhile, groupby, pairwise
 from typing import Final, Literal, NamedTuple, get_args
 
 from engram.errors import AnswerTooLargeError
@@ -24,7 +24,7 @@ from engram.recall.text.query_cues import has_question_mark
 from engram.recall.text.small_talk import has_back_reference, is_small_talk
 from engram.recall.text.terms import hash_terms
 
-SureReason = Literal["names", "repeats", "answers", "tool_call", "derived"]
+SureReason = Literal["names", "repeats", "answers", "tool_call", "derived", "speaker", "reply"]
 Reason = Literal[
     SureReason, "similar", "other_person", "nearby", "same_detail", "passing", "old_version", "system_prompt", "current_turn",
     "related", "session_metadata", "agent_file", "summary_only",
@@ -95,6 +95,25 @@ def select_mentions(
     selection.add_derived(items)
     _check_count(sum(not each.is_optional for each in selection.mentions.values()))
     return [selection.mentions[item] for item in items if item in selection.mentions]
+
+
+def select_turns(items: Sequence[Item], said: Collection[Item]) -> list[Mention]:
+    """Return the messages that a speaker has `said`, the replies to them, and what is derived from either. It raises like `select_mentions`."""
+    mentions: dict[Item, Mention] = {}
+    spoken = (item for item in items if item.role is not None)
+    for _, messages in groupby(spoken, lambda item: item.ref.session_key):
+        for turn in _split_turns(messages):
+            for item in dropwhile(lambda each: each not in said, turn):
+                if item in said or item.role != "system":
+                    mentions[item] = Mention(item, "speaker" if item in said else "reply", is_optional=False)
+    for item in items:
+        if sources := [source for source in item.erased_with if source in mentions]:
+            mentions[item] = Mention(item, "derived", is_optional=False, erased_with=sources)
+    if len(mentions) > MENTIONS_MAX:
+        raise AnswerTooLargeError(
+            f"the speaker's turns have {len(mentions)} items, and the limit of a list is {MENTIONS_MAX}: ask for each session"
+        )
+    return [mentions[item] for item in items if item in mentions]
 
 
 class _Selection:

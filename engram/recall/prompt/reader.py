@@ -27,7 +27,7 @@ from engram.recall.prompt.memory.follow_ups import carry_memories
 from engram.recall.prompt.memory.packing import MemoryPacker
 from engram.recall.prompt.memory.second_block import add_reports
 from engram.recall.prompt.memory.stock import take_stock
-from engram.recall.prompt.memory.whole import recall_whole_memory
+from engram.recall.prompt.memory.whole import list_whole_choices, recall_whole_memory
 from engram.recall.prompt.packing import PackedPrompt, PromptPacker, TurnRoom
 from engram.recall.prompt.run.layout import lay_out_run
 from engram.recall.prompt.run.reader import read_run
@@ -195,16 +195,18 @@ class _PromptReader(NamedTuple):
         window = room.window
         if len(window.conversation) == window.opening_count:
             return None
-        whole = await recall_whole_memory(self.steps, inputs, stock, room.whole_tokens)
-        if whole is None:
-            return None
-        return await self._run(
-            partial(build_first_block, whole, self.chat, stock, window, room.whole_tokens, self.steps.tokens)
-        )
+        tokens = room.whole_tokens
+        for whole in list_whole_choices(inputs, tokens):
+            if recalled := await recall_whole_memory(self.steps, inputs, whole, stock, tokens):
+                build = partial(build_first_block, recalled, whole, self.chat, stock, window, tokens, self.steps.tokens)
+                if first := await self._run(build):
+                    return first
+        return None
 
     async def _recall(self, inputs: ContextInputs, first: FirstBlock | None) -> tuple[Recalled, MemoryPacker]:
         """Recall for the question, and for what it follows up on."""
-        inputs = inputs._replace(has_whole_memory=first is not None)
+        if first is not None:
+            inputs = inputs._replace(whole=first.whole)
         if first is None or first.needs_search:
             recalled = await carry_memories(self.turns, self.steps, await self.steps.recall(inputs))
         elif self.request.explain:  # it tells the matches from the other lines

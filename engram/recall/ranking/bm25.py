@@ -40,8 +40,10 @@ class QueryPostings(NamedTuple):
     """How often a row has a term; half for each time in an assistant's long tail, a quarter in code."""
 
 
-def find_postings(indexes: Sequence[RecallIndex], terms: Sequence[int]) -> QueryPostings:
-    """Return the postings of `terms`, which are distinct, in all of the indexes."""
+def find_postings(
+    indexes: Sequence[RecallIndex], terms: Sequence[int], is_hidden: npt.NDArray[np.bool_] | None = None
+) -> QueryPostings:
+    """Return the postings of `terms`, which are distinct, in all of the indexes; without those of hidden rows."""
     query = np.array(terms, np.uint32)
     starts = np.cumsum([0, *map(len, indexes)])
     tails = {number: tail for number, index in enumerate(indexes) if terms and (tail := index.get_short_tail())}
@@ -55,6 +57,9 @@ def find_postings(indexes: Sequence[RecallIndex], terms: Sequence[int]) -> Query
     if tails and min(tails) < len(indexes) - 1:
         order = starts.searchsorted(rows, "right").argsort(kind="stable")
         slots, rows, counts = slots[order], rows[order], counts[order]
+    if is_hidden is not None:
+        is_kept = ~is_hidden[rows]
+        slots, rows, counts = slots[is_kept], rows[is_kept], counts[is_kept]
     return QueryPostings(slots, rows.astype(np.intp, copy=False), np.divide(counts, FULL_WEIGHT, dtype=np.float64))
 
 

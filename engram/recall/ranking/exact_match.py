@@ -15,6 +15,7 @@ import numpy.typing as npt
 from engram.recall.index.protocol import RecallIndex
 from engram.recall.index.session import NUMBERS_BITS, Uint32s
 from engram.recall.ranking.bm25 import QueryPostings, find_postings, idf, split_postings
+from engram.recall.ranking.scope_rows import Booleans
 from engram.recall.text.identifiers import extract_nested_identifiers, hash_identifier
 
 GRADE_SAME, GRADE_LONGER, GRADE_SHORTER = 3, 2, 1
@@ -44,17 +45,21 @@ NO_MATCHES: Final = ExactMatches(np.empty(0, np.intp), np.empty(0), np.empty(0, 
 
 
 def find_terms_and_identifiers(
-    indexes: Sequence[RecallIndex], terms: Sequence[int], identifiers: Mapping[str, int]
+    indexes: Sequence[RecallIndex],
+    terms: Sequence[int],
+    identifiers: Mapping[str, int],
+    is_hidden: Booleans | None = None,
 ) -> tuple[QueryPostings, ExactMatches]:
     """Return the postings of a query's `terms` and the matches of its `identifiers`, in one pass over the indexes."""
     if not identifiers:
-        return find_postings(indexes, terms), NO_MATCHES
+        return find_postings(indexes, terms, is_hidden), NO_MATCHES
     inner = {
         term: list(map(hash_identifier, extract_nested_identifiers(identifier)))
         for identifier, term in identifiers.items()
     }
     slot_of = {term: slot for slot, term in enumerate(dict.fromkeys(chain(inner, *inner.values())))}
-    word_postings, identifier_postings = split_postings(find_postings(indexes, [*terms, *slot_of]), len(terms))
+    postings = find_postings(indexes, [*terms, *slot_of], is_hidden)
+    word_postings, identifier_postings = split_postings(postings, len(terms))
     return word_postings, _grade_matches(identifier_postings, inner, slot_of, sum(map(len, indexes)))
 
 

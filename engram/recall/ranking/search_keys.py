@@ -17,7 +17,7 @@ from engram.inference.embedder import LocalEmbedder
 from engram.projections.primary.record_vectors import RecordVersion
 from engram.projections.primary.rows import EmbeddingSpace, MessageKey
 from engram.recall.index.embedding_spaces import VectorsBySpace
-from engram.recall.index.recall_vectors import ORDINAL_BITS
+from engram.recall.index.recall_vectors import ORDINAL_BITS, ScopeMessages
 from engram.recall.index.vectors import Floats, Similarities
 from engram.recall.ranking.bm25 import QueryPostings, merge_word_forms
 from engram.recall.ranking.scope_rows import Booleans, Numbers
@@ -94,11 +94,9 @@ class KeyIndex:
 class KeyedRows:
     """The keys of the rows of a scope, during one search."""
 
-    def __init__(self, keys: KeyIndex, messages: Numbers, row_count: int) -> None:
-        """`messages` has session key and ordinal of the scope's first rows, each in one number, in ascending order."""
+    def __init__(self, keys: KeyIndex, messages: ScopeMessages, row_count: int) -> None:
         self._keys = keys
-        rows = np.minimum(messages.searchsorted(keys.messages), len(messages) - 1)
-        self._rows: Numbers = np.where(messages[rows] == keys.messages, rows, -1)
+        self._rows: Numbers = messages.find_rows(keys.messages)
         """For each message of the keys; -1 if it is not in the scope."""
         self.gained: Booleans = np.zeros(row_count, np.bool_)
         """The rows that have got a word or a higher cosine from their keys."""

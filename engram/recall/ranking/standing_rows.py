@@ -84,9 +84,10 @@ def find_standing_keys(
     has_secret = (timeline.frame.flags & HAS_SECRET != 0) & (timeline.term_counts <= DOCUMENT_TERMS)
     is_on_record = is_own & (timeline.frame.flags & (OFF_THE_RECORD | IS_PRIVATE) == 0)
     instructions = _find_instructions(timeline, is_on_record)
-    # A key that an agent sends with every call must not push out the user's own secrets.
+    # Neither a key that an agent sends with every call nor a team's passwords may push out the user's own secrets.
     is_action = timeline.frame.is_action
-    secrets = [_take_latest(timeline.frame, is_own & has_secret & kind, ROWS_MAX) for kind in (~is_action, is_action)]
+    kinds = [is_own & ~is_action, is_own & is_action, timeline.is_shared & ~timeline.is_hidden]
+    secrets = [_take_latest(timeline.frame, has_secret & kind, ROWS_MAX) for kind in kinds]
     return StandingKeys(
         instructions=instructions,
         replies=_find_replies(timeline, [*filter(instructions.get, instructions), *noted]),

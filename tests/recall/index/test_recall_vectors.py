@@ -3,7 +3,7 @@
 import numpy as np
 import pytest
 
-from engram.recall.index.recall_vectors import NO_VECTORS, ORDINAL_BITS, RECALL_SPACES
+from engram.recall.index.recall_vectors import NO_VECTORS, ORDINAL_BITS, RECALL_SPACES, ScopeMessages
 from engram.recall.ranking import scope_vectors
 from engram.recall.ranking.rank import compute_dense_similarities
 from tests.recall.conversation import build_index, make_message
@@ -19,7 +19,7 @@ def compute_cosines(rows, groups, horizon, query):
         for start in range(0, len(own), 7):
             vectors = vectors.extend(sorted(own[start : start + 7]))
         messages = np.array([key << ORDINAL_BITS | each for key in range(SESSIONS) for each in range(MESSAGES)])
-        tables.append(vectors.as_of(horizon).locate(messages))
+        tables.append(vectors.as_of(horizon).locate(ScopeMessages(messages)))
     indexes = [build_index([make_message(each, "tea") for each in range(MESSAGES)])] * SESSIONS
     overlay = scope_vectors.overlay_recall_vectors(indexes, SPACE, tables, np.zeros(SESSIONS * MESSAGES, np.bool_))
     return compute_dense_similarities(overlay, {SPACE: query}, SESSIONS * MESSAGES).cosines

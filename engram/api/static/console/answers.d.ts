@@ -153,6 +153,7 @@ export interface ContextBody {
   memory_role?: "system" | "user" | null;
   private?: "always" | "never" | "when_asked" | null;
   keep_tools?: string[] | null;
+  shared?: string[] | null;
   memory_tool?: boolean | null;
   agent_id?: string | null;
   user_id?: string | null;
@@ -681,6 +682,7 @@ export interface Item {
   agent_id?: string | null;
   guess?: boolean;
   masked?: boolean;
+  shared_by?: string | null;
 }
 
 export interface JobView {
@@ -817,6 +819,7 @@ export interface LookUpBody {
   offset?: number | null;
   agent_id?: string | null;
   other_agent_ids?: string[] | null;
+  shared?: string[] | null;
   max_tokens?: number | null;
   limit?: number | null;
   recall?: "broad" | "full" | "strict" | null;
@@ -871,7 +874,8 @@ export interface MentionList {
 }
 
 export interface MentionQuery {
-  subject: string;
+  subject?: string | null;
+  speaker?: string | null;
 }
 
 export interface MentionRefs {
@@ -889,7 +893,7 @@ export interface MentionView {
   text: string;
   characters: number;
   at: string;
-  reason: "agent_file" | "answers" | "current_turn" | "derived" | "names" | "nearby" | "old_version" | "other_person" | "passing" | "related" | "repeats" | "same_detail" | "session_metadata" | "similar" | "summary_only" | "system_prompt" | "tool_call";
+  reason: "agent_file" | "answers" | "current_turn" | "derived" | "names" | "nearby" | "old_version" | "other_person" | "passing" | "related" | "repeats" | "reply" | "same_detail" | "session_metadata" | "similar" | "speaker" | "summary_only" | "system_prompt" | "tool_call";
   why: string;
   erased_with: string[];
 }
@@ -1166,6 +1170,7 @@ export interface PromptBody {
   memory_role?: "system" | "user" | null;
   private?: "always" | "never" | "when_asked" | null;
   keep_tools?: string[] | null;
+  shared?: string[] | null;
   memory_tool?: boolean | null;
 }
 
@@ -1345,6 +1350,7 @@ export interface SessionContextBody {
   memory_role?: "system" | "user" | null;
   private?: "always" | "never" | "when_asked" | null;
   keep_tools?: string[] | null;
+  shared?: string[] | null;
   memory_tool?: boolean | null;
   scope?: "agent" | "session" | "user" | null;
   summaries?: boolean | null;

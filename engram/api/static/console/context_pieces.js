@@ -44,8 +44,9 @@ export function renderSection(context, { name, heading, pieces }, view) {
  * @param {View} view
  */
 export function renderPiece(context, { section, item, text }, short, full, { user, at }) {
+  const owner = item.shared_by;
   const isStored = item.index > 0; // the date is not, nor a request's system prompt
-  const load = isStored && !isStepList(item) && findItemLoader(section, item, user);
+  const load = isStored && !isStepList(item) && findItemLoader(section, item, owner ?? user);
   const isMessage = ["memories", "conversation", "wishes", "profile"].includes(section);
   const timeText = `${isMessage ? "said" : "kept"} on ${formatDate(item.timestamp)}, ${formatTime(item.timestamp)}`;
   const candidate = section === "memories" ? findCandidate(context, item) : undefined;
@@ -67,6 +68,7 @@ export function renderPiece(context, { section, item, text }, short, full, { use
         { class: "sub" },
         formatCount(item.tokens, "token"),
         isStored && [" · ", item.session_id ? h("a", { href: source }, timeText) : timeText],
+        owner && [" · shared by ", h("a", { href: linkTo(["users", owner]) }, userText(owner))],
         item.file && [" · ", h("a", { href: linkToFile(item, at) }, renderPlace(item))],
       ),
       item.file && !at && renderForgetFile(item),

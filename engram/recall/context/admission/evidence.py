@@ -23,7 +23,7 @@ class Evidence(NamedTuple):
     without: Exclusions
     private: PrivateMode
     other_prompts: Collection[MessageKey]
-    """The system prompts of other sessions, if this one has its own."""
+    """The system prompts of other sessions, if this one has its own, and those of shared memories."""
     outdated: Collection[MessageKey]
     """The sources of ended statements, and of replaced notes."""
     delicate: Collection[MessageKey]
@@ -33,3 +33,5 @@ class Evidence(NamedTuple):
     pleas: Pleas
     partners: Mapping[MessageKey, Sequence[SearchHit]]
     """The other parts of their exchanges, by the keys of proposed messages."""
+    shared_users: Collection[str] = ()
+    """The owners of the shared memories."""

@@ -172,6 +172,13 @@ class Admission:
         """Return the messages that a rule withheld, each once, unless they are among the `memories` in another role."""
         return [hit for key, hit in self._withheld.items() if key not in memories]
 
+    def mask_reported(self, hit: SearchHit) -> SearchHit:
+        """Return a message that is left out, as an explanation may quote it: a shared one without its secrets."""
+        if hit.session.user_id not in self._evidence.shared_users:
+            return hit
+        line = Line("guessed_passage", hit.message.text, hit.message.session_key)
+        return replace(hit, message=hit.message._replace(text=self._admit_piece(line, hit.message).text or ""))
+
     def _list_before_pleas(self, recent: Sequence[MessageRow]) -> list[MessageRow]:
         """An old conversation is resumed, and a plea came in between."""
         return [message for message in recent if message.when_ms < self._evidence.pleas.latest_ms]
@@ -217,6 +224,8 @@ class Admission:
     ) -> SearchHit | None:
         if hit.uncut is not None:  # the rules see only the passage, so the rest must never be shown
             hit = replace(hit, uncut=None)
+        if hit.session.user_id in self._evidence.shared_users:
+            hit = replace(hit, message=hit.message._replace(shared_by=hit.session.user_id))
         message = hit.message
         key = message_key(message)
         decision = admit(

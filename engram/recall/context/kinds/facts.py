@@ -21,9 +21,11 @@ class CrossSessionFacts(NamedTuple):
     """Facts of several sessions."""
 
     facts: Sequence[FactRow] = ()
-    """In order of pinning; of facts with the same text only the newest."""
+    """In order of pinning, the shared ones first; of an owner's facts with the same text only the newest."""
     session_ids: Mapping[int, str] = {}
     """Session ids by the facts' log index: a log entry belongs to one session. Empty for facts of the user, which are in none."""
+    shared_owners: Mapping[int, str] = {}
+    """Likewise, for the facts of shared memories."""
 
 
 NO_OTHER_FACTS: Final = CrossSessionFacts()
@@ -41,21 +43,22 @@ def _merge_cross_session_facts(sources: ContextSources) -> CrossSessionFacts:
     """Return the facts of the user's sessions whose text is not among those of the conversation."""
     if not sources.user_facts:
         return NO_OTHER_FACTS
-    facts_with_session = [
-        (fact, row.session_id if is_client_session(row.session_id) else "")
+    pinned = [
+        (fact, row, sources.get_shared_owner(row))
         for row in sources.user_sessions
         for fact in sources.user_facts.get(row.session_key, ())
     ]
-    facts_with_session.sort(key=lambda each: (each[0].log_index, each[0].fact_id), reverse=True)
-    seen_texts = {fact.text for fact in sources.facts}
+    pinned.sort(key=lambda each: (each[2] is None, each[0].log_index, each[0].fact_id), reverse=True)
+    seen: set[tuple[str | None, str]] = {(None, fact.text) for fact in sources.facts}
     newest: list[FactRow] = []
-    session_ids_by_index: dict[int, str] = {}
-    for fact, session_id in facts_with_session:
-        if fact.text not in seen_texts and len(newest) < FACTS_MAX:
-            seen_texts.add(fact.text)
+    session_ids: dict[int, str] = {}
+    for fact, session, owner in pinned:
+        if (owner, fact.text) not in seen and len(newest) < FACTS_MAX:
+            seen.add((owner, fact.text))
             newest.append(fact)
-            session_ids_by_index[fact.log_index] = session_id
-    return CrossSessionFacts(newest[::-1], session_ids_by_index)
+            session_ids[fact.log_index] = session.session_id if is_client_session(session.session_id) else ""
+    owners = {fact.log_index: owner for fact, _, owner in pinned if owner is not None}
+    return CrossSessionFacts(newest[::-1], session_ids, owners)
 
 
 def rank_facts_by_question(facts: Sequence[FactRow], question: str) -> Sequence[FactRow]:
@@ -85,6 +88,7 @@ def build_facts_section(
         get_id=attrgetter("fact_id"),
         build_item=_build_fact_item,
         session_ids=others.session_ids,
+        shared_owners=others.shared_owners,
     )
 
 

@@ -22,6 +22,7 @@ from engram.recall.context.layout.render import (
     LINE_JOINER,
     TextSection,
     format_date,
+    format_shared_owner,
     format_timestamp,
 )
 from engram.recall.context.layout.response_items import Item
@@ -131,6 +132,7 @@ async def _select_passages(
         local_now_ms=to_local_ms(inputs.now_ms, inputs.sources.time_zone),
         is_about_period=question.is_only_about_period,
         earlier_requests=_list_earlier_requests(inputs),
+        shared_users=inputs.sources.shared.keys(),
     )
     selection = await searcher.select_passages(sessions, query)
     if selection.relevance is None or selection.named_files or not query.is_filtered:
@@ -168,12 +170,18 @@ def _build_section(selection: PassageSelection, inputs: ContextInputs) -> ListSe
         format_notice=_format_notice,
         get_id=attrgetter("chosen.passage.line_id"),
         build_item=_build_item,
+        shared_owners=_list_shared_owners(pieces, inputs),
         token_budget=lambda max_tokens: min(int(max_tokens * FILES_SHARE), match_tokens),
         tokens_max=tokens_max,
         final_tokens_max=FILES_TOKENS_MAX if is_related else 0,
         unrelated_rows=list(_build_pieces(unrelated, inputs)),
         is_guess=attrgetter("chosen.is_guess"),
     )
+
+
+def _list_shared_owners(pieces: Sequence[_PassagePiece], inputs: ContextInputs) -> dict[int, str]:
+    get_owner = inputs.sources.get_shared_owner
+    return {piece.log_index: owner for piece in pieces if (owner := get_owner(piece.chosen.session))}
 
 
 def _list_earlier_requests(inputs: ContextInputs) -> list[str]:
@@ -197,7 +205,9 @@ def _limit_guesses(pieces: Sequence[_PassagePiece], inputs: ContextInputs, token
     if len(matches) == len(pieces):
         return tokens_max, tokens_max
     match_tokens = inputs.count_tokens(_choose_heading(pieces)) if matches else 0
+    owners = _list_shared_owners(matches, inputs)
     texts = [*map(_format_prefix, matches), *set(map(_format_notice, matches))]
+    texts += [format_shared_owner(owners[each.log_index]) for each in matches if each.log_index in owners]
     match_tokens += sum(map(inputs.count_tokens, texts)) + sum([each.tokens + LINE_OVERHEAD_TOKENS for each in matches])
     unused_tokens = inputs.request.max_tokens - match_tokens - sum([row.tokens for row in inputs.sources.recent])
     share = 1 - GUESSES_SHARE if matches else GUESSES_SHARE

@@ -4,9 +4,11 @@ The lines are not stored: they are derived from the statements, and cached until
 """
 
 import math
+from collections import ChainMap
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from datetime import UTC, tzinfo
 from functools import cached_property
+from itertools import chain, zip_longest
 from operator import attrgetter
 from typing import Final, NamedTuple
 
@@ -144,16 +146,20 @@ NO_STATEMENTS: Final = StatementSet(())
 
 
 async def read_knowledge_section(reads: ContextReads, inputs: ContextInputs) -> ListSection:
-    """Return the current statements about the user and those of the conversation's session, newest first."""
+    """Return the current statements about the user, those of the conversation's session and the shared ones, newest first."""
     request, sources = inputs.request, inputs.sources
     statements = about_user = await read_statements(reads, sources.home)
     if sources.session is not None:
         statements = about_user.merge_with_session(
             await read_statements(reads, sources.session), sources.session.session_key
         )
-    by_priority = statements.snapshot_at(inputs.now_ms, sources.time_zone).select_for_question(
-        inputs.question_text, _token_budget(request.max_tokens), inputs.count_tokens, request.without.statements
-    )
+    rankings = [_select_lines(statements, inputs, request.without.statements)]
+    owners: dict[int, str] = {}
+    for user_id, memory in sources.shared.items():  # the statements of two owners never end each other
+        if lines := _select_lines(await read_statements(reads, memory.home), inputs):
+            rankings.append(lines)
+            owners |= {line.log_index: user_id for line in lines}
+    by_priority = [line for line in chain(*zip_longest(*rankings)) if line is not None]
     return ListSection(
         name="knowledge",
         heading=KNOWLEDGE_HEADING,
@@ -161,20 +167,31 @@ async def read_knowledge_section(reads: ContextReads, inputs: ContextInputs) -> 
         by_priority=by_priority,
         get_id=attrgetter("statement_id"),
         build_item=_build_knowledge_item,
-        session_ids=about_user.session_ids,
-        token_budget=_token_budget,
+        session_ids=ChainMap(about_user.session_ids, dict.fromkeys(owners, "")),
+        shared_owners=owners,
+        token_budget=lambda max_tokens: min(len(rankings) * _token_budget(max_tokens), max_tokens // 2),
     )
+
+
+def _select_lines(
+    statements: StatementSet, inputs: ContextInputs, without: Collection[str] = ()
+) -> Sequence[KnowledgeLine]:
+    snapshot = statements.snapshot_at(inputs.now_ms, inputs.sources.time_zone)
+    tokens = _token_budget(inputs.request.max_tokens)
+    return snapshot.select_for_question(inputs.question_text, tokens, inputs.count_tokens, without)
 
 
 async def read_ended_sources(
     reads: ContextReads, inputs: ContextInputs, sessions: Iterable[SessionRow]
 ) -> set[tuple[str, str]]:
-    """Return session id and message id of the sources of ended statements: those about the user, and those of `sessions`."""
+    """Return session id and message id of the sources of ended statements: those about the users, and those of `sessions`."""
     moment = inputs.now_ms, inputs.sources.time_zone
-    about_user = await read_statements(reads, inputs.sources.home)
-    ended = set(about_user.snapshot_at(*moment).ended_sources)
+    homes = {None: inputs.sources.home} | {user_id: each.home for user_id, each in inputs.sources.shared.items()}
+    by_owner = {owner: await read_statements(reads, home) for owner, home in homes.items()}
+    ended = {source for each in by_owner.values() for source in each.snapshot_at(*moment).ended_sources}
     for session in sessions:
         if (own := await read_statements(reads, session)).statements:
+            about_user = by_owner[inputs.sources.get_shared_owner(session)]
             sources = about_user.merge_with_session(own, session.session_key).snapshot_at(*moment).ended_sources
             ended |= {(session_id or session.session_id, message_id) for session_id, message_id in sources}
     return ended

@@ -4,6 +4,7 @@ Pure. Texts are never cut here, but the further lines of one are indented: only 
 forge a heading, a fact or another speaker's message.
 """
 
+import unicodedata
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from datetime import UTC, date, timedelta, tzinfo
 from functools import lru_cache
@@ -59,6 +60,7 @@ SECTION_JOINER = "\n\n"
 _NEXT_LINE, _BLANK_LINE = f"\n{INDENT}", f"\n{INDENT}\n"
 
 ROLES: Final = frozenset(get_args(Role))
+NAME_MARKS: Final = frozenset(".'-_@")
 NO_DATE_LABELS: Final[Mapping[int, str]] = {}
 
 LAST_EVENING_MS: Final = DAY_MS // 4
@@ -84,6 +86,8 @@ class TextSection(NamedTuple):
 
     heading: str
     lines: Sequence[Line]
+    has_shared: bool = False
+    """Whether a line is from a shared memory."""
 
     @property
     def text(self) -> str:
@@ -183,12 +187,28 @@ def format_turn_prefix(message: MessageRow, day: str | None = None) -> str:
 
 def format_speaker(message: MessageRow) -> str:
     """Return the speaker: the name, or the role if the name is missing, blank or itself a role."""
+    if message.shared_by is not None:
+        return _format_shared_speaker(message, message.shared_by)
     name = message.name
     if name is None:
         return message.role if message.original is None else speaker_role(message)
     if not name.isprintable():
         name = " ".join(name.split())
     return name if name and name.lower() not in ROLES else speaker_role(message)
+
+
+def _format_shared_speaker(message: MessageRow, owner: str) -> str:
+    """A name loses the marks with which it could forge an owner or a line. "user" would be taken for the one who asks."""
+    kept = (
+        each if each in NAME_MARKS or unicodedata.category(each)[0] in "LMN" else " " for each in message.name or ""
+    )
+    speaker = format_speaker(message._replace(name=" ".join("".join(kept).split()), shared_by=None))
+    return f"{'someone' if speaker == 'user' else speaker} {format_shared_owner(owner)}"
+
+
+def format_shared_owner(owner: str) -> str:
+    """Return the mark of a line from a shared memory."""
+    return f"(in {' '.join(owner.split())})"
 
 
 def format_message_date(message: MessageRow, time_zone: tzinfo = UTC) -> str:
@@ -222,7 +242,7 @@ def format_timestamp(at_ms: int) -> str:
 
 
 def build_memories_section(
-    messages: Iterable[MessageRow],
+    messages: Sequence[MessageRow],
     time_zone: tzinfo = UTC,
     hours_from_ms: int | None = None,
     *,
@@ -240,7 +260,7 @@ def build_memories_section(
         )
         lines.append((prefix, message.text))
         earlier = message
-    return TextSection(MEMORIES_HEADING, lines)
+    return TextSection(MEMORIES_HEADING, lines, any(message.shared_by for message in messages))
 
 
 def build_conversation_section(

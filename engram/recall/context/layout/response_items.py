@@ -70,6 +70,7 @@ class Item(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
         ),
     ] = False
     masked: Annotated[bool, Meta(description="true: a secret or a code in it is shown as `[hidden]`")] = False
+    shared_by: Annotated[str, Meta(description="the user of `shared` whose memory it is from")] | None = None
 
 
 def build_message_item(
@@ -94,4 +95,5 @@ def build_message_item(
         score=score,
         similarity=similarity,
         guess=is_guess,
+        shared_by=message.shared_by,
     )

@@ -14,6 +14,7 @@ from engram.projections.primary.rows import MessageKey, MessageRow, message_key
 from engram.recall.context.layout.render import (
     TODAY_HEADING,
     TextSection,
+    format_shared_owner,
     format_timestamp,
     format_weekday_and_date,
 )
@@ -55,6 +56,8 @@ class ListSection(msgspec.Struct, frozen=True, kw_only=True):
     """Whether the `tokens` of a piece are those of its text, and the response lists it when it is left out."""
     session_ids: Mapping[int, str] = {}
     """Of the pieces that are not from the context's session, by their log index; empty for what is about the user, and in no session."""
+    shared_owners: Mapping[int, str] = {}
+    """Of the pieces that are from shared memories, by their log index."""
     token_budget: Callable[[int], int] | None = None
     """Returns its share of a context's budget, which it gets after facts and before messages; None: `budget_fill` has a rule for it."""
     tokens_max: int = 0
@@ -77,10 +80,16 @@ class ListSection(msgspec.Struct, frozen=True, kw_only=True):
         keys = {message_key(row) for row in rows if isinstance(row, MessageRow) and row not in self.masked_rows}
         return keys.intersection(self.whole_messages)
 
+    def format_line_start(self, row: ContextPiece) -> str:
+        """Return the prefix of a piece, with its owner if it is shared."""
+        prefix, owner = self.format_prefix(row), self.shared_owners.get(row.log_index)
+        return prefix if owner is None else f"{prefix}{format_shared_owner(owner)} "
+
     @property
     def text_section(self) -> TextSection:
         """The heading and the lines of all pieces."""
-        return TextSection(self.heading, [(self.format_prefix(row), row.text) for row in self.rows])
+        lines = [(self.format_line_start(row), row.text) for row in self.rows]
+        return TextSection(self.heading, lines, any(row.log_index in self.shared_owners for row in self.rows))
 
     def split_by_owner(self) -> OwnedLines:
         """Return the lines that are memory about the user, and those that the app has provided."""

@@ -80,6 +80,9 @@ SHORT_MESSAGE_TOKENS: Final = 50
 SMALL_REST_TOKENS: Final = 150
 """A passage that lacks no more becomes whole."""
 
+SHARED_GUESSES_SHARE: Final = 1 / 3
+"""Of what the matches leave: what the guesses of shared memories get before the user's own."""
+
 CARRIED_TOKENS_MAX: Final = 1_500
 """For the memories of the requests that a question follows up on. They leave it half of what is free.
 
@@ -168,6 +171,7 @@ def add_long_answers(allocation: BudgetAllocation, spent_max: int) -> BudgetAllo
         memories={},
         memory_tokens=0,
         plea_tokens=0,
+        shared_tokens=0,
         guesses={},
         companions={},
         uncut={},
@@ -201,7 +205,7 @@ def add_guesses(allocation: BudgetAllocation, spent_max: int) -> None:
     notice_cost = allocation.costs.count_heading(candidates.guesses_notice)
     spent_max -= notice_cost
     counted_tokens = allocation.memory_tokens - allocation.plea_tokens + notice_cost
-    own_max = min(spent_max, allocation.spent + candidates.guess_tokens - counted_tokens)
+    own_max = allocation.spent + candidates.guess_tokens - counted_tokens
     _add_groups(allocation, candidates.carried, min((spent_max - allocation.spent) // 2, CARRIED_TOKENS_MAX))
     optional_max = spent_max
     if candidates.has_further_matches:
@@ -213,16 +217,30 @@ def add_guesses(allocation: BudgetAllocation, spent_max: int) -> None:
             optional_max - allocation.spent, candidates.further_match_tokens - allocation.memory_tokens
         )
         _add_memories(allocation, hits, len(allocation.memories) + len(hits), further_tokens)
+    own_max += allocation.shared_tokens
     spent = allocation.spent
     _unfold(allocation, spent_max, partial(_may_take_free_budget, allocation))
+    _add_shared_guesses(allocation, int((optional_max - allocation.spent) * SHARED_GUESSES_SHARE))
     own_max = min(own_max + allocation.spent - spent, optional_max)  # a long log must not push out an allergy
     if candidates.guess_tokens:
         _unfold(allocation, (allocation.spent + own_max) // 2, lambda repeats: repeats.lead.message.role == "user")
-    _add_groups(allocation, [*candidates.long_answers, *candidates.guesses], own_max - allocation.spent)
+    own_guesses = [group for group in candidates.guesses if not _is_shared(group)]
+    _add_groups(allocation, [*candidates.long_answers, *own_guesses], own_max - allocation.spent)
     if candidates.guess_tokens:
         _unfold(allocation, own_max, lambda _: True)
+    _add_shared_guesses(allocation, optional_max - allocation.spent)
     if allocation.guesses:
         allocation.spent += notice_cost
+
+
+def _add_shared_guesses(allocation: BudgetAllocation, tokens_max: int) -> None:
+    candidates = allocation.candidates
+    tokens = min(candidates.shared_guess_tokens - allocation.shared_tokens, tokens_max)
+    _add_groups(allocation, filter(_is_shared, candidates.guesses), tokens)
+
+
+def _is_shared(group: Sequence[SearchHit]) -> bool:
+    return any(hit.message.shared_by for hit in group[:1])
 
 
 def _measure_small_rests(candidates: ContextCandidates) -> int:
@@ -417,7 +435,7 @@ def _fill_section(allocation: BudgetAllocation, name: SectionName, tokens_max: i
         for row in section.by_priority:
             if (section.has_whole_texts and row.tokens > remaining_tokens) or id(row) in row_costs:
                 continue
-            cost = allocation.costs.count_line(section.format_prefix(row), row.text)
+            cost = allocation.costs.count_line(section.format_line_start(row), row.text)
             cost += 0 if row_costs else allocation.costs.count_heading(section.heading)
             if (notice := format_notice(row) if format_notice else "") not in notices:
                 cost += allocation.costs.count_heading(notice)

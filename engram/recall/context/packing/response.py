@@ -392,6 +392,8 @@ def _build_chat_messages(packed: PackedContext, context_format: ContextFormat) -
 
 def _build_piece_item(section: ListSection, row: ContextPiece, session_id: str) -> Item:
     item = section.build_item(row, section.session_ids.get(row.log_index, session_id))
+    if owner := section.shared_owners.get(row.log_index):
+        item = msgspec.structs.replace(item, shared_by=owner)
     if any(row is each for each in section.masked_rows):
         return msgspec.structs.replace(item, tokens=row.tokens, masked=True)
     return item

@@ -92,7 +92,7 @@ def rank_guesses(
     candidates: RankedCandidates, is_eligible: Booleans, tokens: int, *, looks_ahead: bool, shows_private: bool
 ) -> Iterator[SelectedRow]:
     """Yield enough guesses to fill `tokens`, the best first."""
-    if tokens < LINE_TOKENS_MIN:
+    if tokens < LINE_TOKENS_MIN or not is_eligible.any():
         return
     frame, terms = candidates.timeline.frame, candidates.timeline.term_counts
     rows = np.flatnonzero(is_eligible)
@@ -140,11 +140,10 @@ def mark_eligible_rows(candidates: RankedCandidates, own_sessions: Collection[in
 def mark_guessable_rows(
     timeline: Timeline, conversation: Collection[int], own_sessions: Collection[int], scores: Floats | None = None
 ) -> Booleans:
-    """Return which rows may be guessed: none of another user or of a tool, no pasted document, and few calls."""
+    """Return which rows may be guessed: the user's and the shared ones, but none of a tool, no pasted document, and few calls."""
     frame = timeline.frame
-    is_eligible: Booleans = (timeline.by_user | frame.by_assistant | frame.has_call) & timeline.session_mask(
-        own_sessions
-    )
+    is_eligible: Booleans = timeline.by_user | frame.by_assistant | frame.has_call
+    is_eligible &= timeline.readable_mask(own_sessions)
     is_eligible[list(conversation)] = False
     is_eligible &= timeline.term_counts <= DOCUMENT_TERMS
     requests = frame.requests

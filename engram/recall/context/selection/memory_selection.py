@@ -6,12 +6,14 @@
 3. The matches (`relevance`) bring their exchange, and the user's next message, which may correct them.
 4. The best ones also bring similar later messages, which may supersede them.
 5. The guesses follow (`guess_ranking`). They are chosen independently, so that they change nothing about the others.
+   Those of shared memories have a ranking of their own.
 6. Each of them gets its `repeats`, and its partners (`exchanges`).
 """
 
 import math
 from bisect import bisect_right
 from collections.abc import Collection, Iterable, Iterator, Sequence
+from functools import partial
 from itertools import accumulate, chain, islice
 from operator import attrgetter
 from typing import Final, NamedTuple
@@ -117,7 +119,7 @@ class MemorySelector(NamedTuple):
     session_key: int | None
     """Of the conversation; None: there is none."""
     own_sessions: Collection[int]
-    """Keys of the sessions of the user who asks: only these are selected by time, as the previous conversation, or as later messages."""
+    """Keys of the sessions of the user who asks: only these and shared ones are selected by time, or as later messages."""
     has_other_users: bool
     """Whether the scope may have sessions of other users than the one who asks."""
     now_ms: int
@@ -132,6 +134,10 @@ class MemorySelector(NamedTuple):
     clear_matches_max: int = 0
     """Clear matches are selected up to this rank, if it exceeds `matches_max`."""
     shows_private: bool = False
+    guessed_users: Sequence[str] = ()
+    """The owners of the shared memories that get guesses, ..."""
+    shared_guess_tokens: int = 0
+    """... together for so many tokens."""
 
     @property
     def cache_key(self) -> str:
@@ -151,7 +157,7 @@ class MemorySelector(NamedTuple):
             unrelated=list(islice(unrelated, self.unrelated_max)),
             expected=self._list_expected_keys(expected_rows, timeline),
         )
-        if self.has_guesses:
+        if self.has_guesses or self.guessed_users:
             selection = self._add_guesses(selection, candidates)
         selection = add_repeats(
             selection, candidates, self.own_sessions, self.max_tokens, self.guess_tokens or self.max_tokens
@@ -162,16 +168,15 @@ class MemorySelector(NamedTuple):
     def _add_guesses(self, selection: Selection[SelectedRow], candidates: RankedCandidates) -> Selection[SelectedRow]:
         timeline = candidates.timeline
         is_eligible = mark_eligible_rows(candidates, self.own_sessions)
-        may_be_whole = is_eligible & ~timeline.frame.is_action
+        is_own = is_eligible & ~timeline.is_shared & self.has_guesses
+        is_shared = is_eligible & timeline.user_mask(self.guessed_users)
+        may_be_whole = (is_own | is_shared) & ~timeline.frame.is_action
         if self.question.period and not self.question.looks_ahead:
             may_be_whole &= timeline.period_mask(self.question.period)
-        guesses = rank_guesses(
-            candidates,
-            is_eligible,
-            self.guess_tokens,
-            looks_ahead=self.question.looks_ahead,
-            shows_private=self.shows_private,
+        rank = partial(
+            rank_guesses, candidates, looks_ahead=self.question.looks_ahead, shows_private=self.shows_private
         )
+        guesses = [*rank(is_own, self.guess_tokens), *rank(is_shared, self.shared_guess_tokens)]
         best = next((each for each in selection.matches if each.reason == "match" and may_be_whole[each.row]), None)
         revision = select_revision(best, timeline, may_be_whole) if best and self.guess_tokens else []
         return selection._replace(
@@ -192,7 +197,7 @@ class MemorySelector(NamedTuple):
         Return also the rows that a list or a total needs: all clear matches, and all of the question's period.
         """
         timeline = candidates.timeline
-        is_own_row = candidates.by_user & timeline.session_mask(self.own_sessions)
+        is_own_row = candidates.by_user & timeline.readable_mask(self.own_sessions)
         is_own_row[[each.row for each in candidates.ranked if each.repeats_query]] = False
         found = self._find_matches(candidates)
         clear_rows = self._find_clear_rows(found, candidates)
@@ -216,7 +221,7 @@ class MemorySelector(NamedTuple):
                 is_kept = within | (timeline.loose_period_mask(period) & timeline.frame.may_have_repeats)
                 matches = [match for match in matches if is_kept[match.row] or match.fit >= CONFIDENT_FIT]
         elif self.question.may_resume and not self._has_confident_match(candidates):
-            by_time = self._select_from_previous_conversation(timeline, is_own_row)
+            by_time = self._select_from_previous_conversation(timeline, is_own_row & ~timeline.is_shared)
         # Beside clear matches of the question's subject, the other messages of its period are mere fillers.
         has_subject = self.question.period_subject is not None and len(clear_rows) > LEADING_RANKS
         selected = self._expand_matches(matches, () if has_subject else by_time, candidates, is_own_row)
@@ -295,7 +300,8 @@ class MemorySelector(NamedTuple):
     def _find_matches(self, candidates: RankedCandidates) -> list[RelevantMatch]:
         question = self.question
         if question.is_profile_question and not self._has_confident_match(candidates):
-            return find_self_statements(candidates)
+            own = [each for each in candidates.ranked if not candidates.timeline.is_shared[each.row]]
+            return find_self_statements(candidates._replace(ranked=own))
         return find_relevant_matches(candidates, is_personal=question.is_personal)
 
     def _find_clear_rows(self, matches: Sequence[RelevantMatch], candidates: RankedCandidates) -> set[int]:

@@ -64,6 +64,8 @@ class ChatTurnReader(NamedTuple):
     """None: it cannot look back, so all is read at this moment, and no thinking is kept."""
     tenant: str
     restriction: SessionRestriction
+    shared: Sequence[str] = ()
+    """As in the request: an erasure in one of these memories changes the prompt, too."""
 
     def get_reader(self, log_index: int) -> ContextReader:
         """Return the reader of contexts as of a log index."""
@@ -122,7 +124,7 @@ class ChatTurnReader(NamedTuple):
         """Return the erasures between two log indexes. Where those are unknown, one is assumed."""
         if self.as_of is None:
             return [ErasingEntry(up_to + 1)]
-        return await list_erasures(self.as_of.services_at(up_to).reads, session, after)
+        return await list_erasures(self.as_of.services_at(up_to).reads, session, after, self.shared)
 
     async def _read_first_replies(self, question: MessageRow) -> Sequence[MessageRow]:
         """Return those that were written together with the question, and a few more."""

@@ -33,13 +33,14 @@ def format_amount(count: int | None, noun: str) -> str:
     return f"{count or 'no'} {noun}"
 
 
-def describe_messages(count: int | None, look_up: LookUp) -> str:
+def describe_messages(count: int | None, look_up: LookUp, *, has_shared: bool) -> str:
     """Return their number, and the filter that a list has by default."""
     if not look_up.is_list:
         return format_amount(count, "matching message")
     if look_up.speaker:
         return format_amount(count, "message")
-    return f'{format_amount(count, "message")} of the user (speaker="{ANY_SPEAKER}" has all)'
+    speakers = "the user and of other people" if has_shared else "the user"
+    return f'{format_amount(count, "message")} of {speakers} (speaker="{ANY_SPEAKER}" has all)'
 
 
 def describe_shown(keys: Sequence[MessageKey], look_up: LookUp) -> str:

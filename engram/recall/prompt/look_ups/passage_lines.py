@@ -1,6 +1,6 @@
 """Finds the passages of files that a look-up asks for, admits them, and writes them into its result. Pure."""
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from datetime import UTC, date
 from typing import Final, NamedTuple
 
@@ -9,8 +9,10 @@ from msgspec.structs import replace
 from engram.files.names import normalize_name
 from engram.projections.primary.rows import SessionRow
 from engram.recall.context.admission.stage import Admission
+from engram.recall.context.inputs import ContextInputs
 from engram.recall.context.kinds.files import build_passage_item, format_passage_prefix, format_passage_reference
 from engram.recall.context.layout.passage_extraction import PassageFinder
+from engram.recall.context.layout.render import format_shared_owner
 from engram.recall.context.layout.response_items import Item
 from engram.recall.files.selection import CANDIDATES, ChosenPassage, FileScope, PassageSelection, mark_dates
 from engram.recall.prompt.look_ups import notes
@@ -129,11 +131,12 @@ def _iter_files(scope: FileScope) -> Iterator[tuple[SessionRow, Sequence[Passage
 class PassageWriter:
     """Writes the passages of one result. Beside messages they get half of its room."""
 
-    def __init__(self, look_up: LookUp, page: Page, admission: Admission, count_tokens: Callable[[str], int]) -> None:
+    def __init__(self, look_up: LookUp, page: Page, admission: Admission, inputs: ContextInputs) -> None:
         self._look_up = look_up
         self._page = page
         self._admission = admission
-        self._count_tokens = count_tokens
+        self._count_tokens = inputs.count_tokens
+        self._sources = inputs.sources
         self._pattern = look_up.pattern
         self._finder = PassageFinder(look_up.query)
         self._reserved_tokens = 0 if look_up.is_only_for_files else page.free_tokens // 2
@@ -189,6 +192,8 @@ class PassageWriter:
 
     def _add(self, item: Item, passage: Passage) -> bool:
         prefix = format_passage_prefix(passage, has_reference=True)
+        if item.shared_by is not None:
+            prefix += f"{format_shared_owner(item.shared_by)} "
         is_added = self._page.add_passage(prefix, item, self._reserved_tokens)
         self._page.free_places -= is_added
         return is_added
@@ -207,6 +212,7 @@ class PassageWriter:
         return replace(
             build_passage_item(session, passage, text),
             tokens=tokens,
+            shared_by=self._sources.get_shared_owner(session),
             masked=admitted != passage.text,
             left_out_tokens=None if text == admitted else max(passage.tokens - tokens, 1),
         )

@@ -100,7 +100,8 @@ class _ToolPromptReader:
         self._tokens = steps.tokens
         self._cache = steps.loader.reads.open_result_cache()
         self._max_tokens = request.max_tokens
-        self._definition_tokens = steps.tokens.count(msgspec.json.encode(define_tool(prompt.format)).decode())
+        self._definition = define_tool(prompt.format, has_shared=bool(request.shared))
+        self._definition_tokens = steps.tokens.count(msgspec.json.encode(self._definition).decode())
         self._reserve = min(int(request.max_tokens * RESERVE_SHARE), RESERVE_TOKENS_MAX)
         self._request = request._replace(max_tokens=request.max_tokens - self._reserve - self._definition_tokens)
 
@@ -125,7 +126,7 @@ class _ToolPromptReader:
         return replace(
             context,
             max_tokens=self._max_tokens,
-            arguments={**(context.arguments or {}), **_offer_tool(dialect, is_closed=is_closed)},
+            arguments={**(context.arguments or {}), **_offer_tool(self._definition, dialect, is_closed=is_closed)},
             look_ups=[_build_view(each, results.get(each.key, NOT_KEPT)) for step in steps for each in step.look_ups],
             degraded=context.degraded or any(result.degraded for result in results.values()),
         )
@@ -248,9 +249,9 @@ def _list_whole(messages: Sequence[MessageRow], packed: PackedPrompt) -> Shown:
     return Shown(texts, frozenset(texts))
 
 
-def _offer_tool(dialect: Dialect, *, is_closed: bool) -> Message:
+def _offer_tool(definition: Message, dialect: Dialect, *, is_closed: bool) -> Message:
     """Ollama's client takes no `tool_choice`, so Chat Completions loses the tool instead."""
-    tools = {"tools": [define_tool(dialect)]}
+    tools = {"tools": [definition]}
     if not is_closed:
         return tools
     if dialect == "openai":

@@ -26,7 +26,7 @@ from engram.recall.prompt.look_ups import notes
 from engram.recall.prompt.look_ups.arguments import ANY_SPEAKER, LookUp
 from engram.recall.prompt.look_ups.excerpts import find_end, shorten_hit
 from engram.recall.prompt.look_ups.message_lines import MessageWriter
-from engram.recall.prompt.look_ups.page import Counts, Page, Result, Shown
+from engram.recall.prompt.look_ups.page import SHARED_NOTE, Counts, Page, Result, Shown
 from engram.recall.prompt.look_ups.passage_lines import (
     FoundPassages,
     PassageWriter,
@@ -123,7 +123,9 @@ class _LookUpReader(NamedTuple):
         lacks_files = passages is not None and passages.degraded
         if self.look_up.read and not (lacks_files or (passages and passages.matches)):
             return self._reject_reference()
-        findings = Findings(Selection(), passages, is_standalone=self.source.call is None)
+        findings = Findings(
+            Selection(), passages, is_standalone=self.source.call is None, has_shared=bool(self.inputs.sources.shared)
+        )
         if self.look_up.is_only_for_files:
             found = await self._search(None)
         else:
@@ -135,7 +137,7 @@ class _LookUpReader(NamedTuple):
 
     async def _read_chat(self, session_key: int) -> Result:
         """Return a page of a chat. One that is withheld looks like one that does not exist."""
-        if session_key not in self.inputs.sources.own_session_keys:
+        if session_key not in self.inputs.sources.readable_session_keys:
             return self._reject_reference()
         listing = LookUp(speaker=ANY_SPEAKER, offset=self.look_up.offset, chat=session_key)
         result = await self._replace(look_up=listing).read()
@@ -143,7 +145,7 @@ class _LookUpReader(NamedTuple):
 
     async def _read_message(self, key: MessageKey) -> Result:
         """Return a message with its neighbours. One that is withheld looks like one that does not exist."""
-        if key[0] not in self.inputs.sources.own_session_keys:
+        if key[0] not in self.inputs.sources.readable_session_keys:
             return self._reject_reference()
         found = await self._search(partial(select_around, key=key))
         return await skip_faulty_messages(partial(self._write_message, key), found)
@@ -173,7 +175,7 @@ class _LookUpReader(NamedTuple):
         with_exact: list[MessageKey] = []
         if look_up.exact:
             with_exact += await self.source.steps.loader.reads.find_messages_with(
-                list(sources.own_session_keys), look_up.exact, only_users=look_up.speaker == "user"
+                sources.readable_session_keys, look_up.exact, only_users=look_up.speaker == "user"
             )
         return SearchSelector(
             look_up,
@@ -208,7 +210,7 @@ class _LookUpReader(NamedTuple):
 
         def write() -> Result:
             page = self._open_page()
-            passages = PassageWriter(self.look_up, page, admission, self.inputs.count_tokens)
+            passages = PassageWriter(self.look_up, page, admission, self.inputs)
             return write_search(self.look_up, findings, page, self._open_writer(page, admission), passages)
 
         passage_count = 0 if findings.passages is None else len(findings.passages.matches)
@@ -264,7 +266,10 @@ class _LookUpReader(NamedTuple):
             hours_from_ms = _EVER_MS
         elif self.inputs.request.include_date:
             hours_from_ms = find_hours_start(self.inputs.now_ms, time_zone)
-        return Page(self.tokens_max, self.shown, self.source.steps.tokens, time_zone, hours_from_ms, self.source.limit)
+        page = Page(self.tokens_max, self.shown, self.source.steps.tokens, time_zone, hours_from_ms, self.source.limit)
+        if self.inputs.sources.shared:
+            page.reserve(SHARED_NOTE)
+        return page
 
     def _open_writer(self, page: Page, admission: Admission) -> MessageWriter:
         count = self.inputs.count_tokens

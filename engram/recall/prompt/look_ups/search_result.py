@@ -28,6 +28,7 @@ class Findings(NamedTuple):
     limits: Sequence[str] = ()
     """Sentences on what was not searched."""
     is_standalone: bool = False
+    has_shared: bool = False
 
 
 def write_search(
@@ -71,7 +72,7 @@ def _reserve_for_guesses(findings: Findings, page: Page) -> int:
 def _describe_found(look_up: LookUp, findings: Findings, counts: Counts) -> str:
     amounts = []
     if not look_up.is_only_for_files:
-        amounts.append(notes.describe_messages(counts.messages, look_up))
+        amounts.append(notes.describe_messages(counts.messages, look_up, has_shared=findings.has_shared))
     if look_up.is_only_for_files or findings.passages is not None:
         amounts.append(notes.format_amount(counts.passages, "passage"))
     return notes.describe_found(amounts)

@@ -82,7 +82,7 @@ class SearchSelector:
         """Return the rows to read, in the order of the pages."""
         timeline = candidates.timeline
         hidden = IS_UNREADABLE | OFF_THE_RECORD | (0 if self.shows_private else IS_PRIVATE)
-        is_visible = timeline.session_mask(self.own_sessions) & (timeline.frame.exchange_flags & hidden == 0)
+        is_visible = timeline.readable_mask(self.own_sessions) & (timeline.frame.exchange_flags & hidden == 0)
         is_visible &= ~_mark(timeline, self.ignored)
         by_speaker = is_visible & self._mark_speaker(timeline)
         is_eligible = by_speaker & self._mark_filtered(timeline)
@@ -98,11 +98,13 @@ class SearchSelector:
 
     def _mark_speaker(self, timeline: Timeline) -> Booleans:
         frame = timeline.frame
-        speaker = self.look_up.speaker or ("user" if self.look_up.is_list else ANY_SPEAKER)
-        if speaker == ANY_SPEAKER:
+        speaker = self.look_up.speaker
+        if not speaker and self.look_up.is_list:
+            return timeline.by_user
+        if speaker in {"", ANY_SPEAKER}:
             return np.ones_like(timeline.by_user)
         if speaker == "user":
-            return timeline.by_user
+            return timeline.by_user & ~timeline.is_shared
         if speaker == "assistant":
             return frame.by_assistant | frame.has_call
         if speaker == "tool":
@@ -171,7 +173,7 @@ def select_around(candidates: RankedCandidates, key: MessageKey) -> Selection[Se
     """Return the row of a message, the answer to a request, and its neighbours."""
     timeline = candidates.timeline
     found = timeline.find_rows([key])
-    if not found:
+    if not found or timeline.is_hidden[found[0]]:
         return Selection()
     [row] = found
     answer = timeline.find_answer(row) if timeline.by_user[row] else None

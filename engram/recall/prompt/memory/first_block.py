@@ -6,6 +6,7 @@ from typing import Final, NamedTuple
 
 from engram.inference.tokens import TokenCounter
 from engram.projections.primary.rows import MessageKey, MessageRow, message_key
+from engram.recall.context.inputs import WholeMemories
 from engram.recall.context.layout.memory_block import MemoryBlock, build_memory_block
 from engram.recall.context.layout.render import has_hour
 from engram.recall.context.layout.sections import ListSection
@@ -41,6 +42,7 @@ class FirstBlock(NamedTuple):
     """When the chat began, if it says so."""
     recalled: Recalled
     """What it was made from."""
+    whole: WholeMemories
     covered: Sequence[MessageRow]
     """The messages to which no question could add anything. It has them all, but for those that say nothing."""
     needs_search: bool
@@ -50,7 +52,13 @@ class FirstBlock(NamedTuple):
 
 
 def build_first_block(
-    recalled: Recalled, chat: Chat, stock: Stock, window: PackedContext, budget: int, tokens: TokenCounter
+    recalled: Recalled,
+    whole: WholeMemories,
+    chat: Chat,
+    stock: Stock,
+    window: PackedContext,
+    budget: int,
+    tokens: TokenCounter,
 ) -> FirstBlock | None:
     """Return the block; None if it is too small, or leaves the question too little of `budget`."""
     candidates, request, costs = recalled.candidates, recalled.inputs.request, TokenCosts(tokens)
@@ -79,8 +87,9 @@ def build_first_block(
     if block.tokens < (BLOCK_TOKENS_MIN if hits else 1) or needed_tokens > budget:
         return None
     lacks_messages = recalled.outside_count > len(covered) or bool(recalled.result.sessions_left_out)
-    needs_search = lacks_messages or bool(recalled.notes.messages.outdated)
-    return FirstBlock(block, sections, hits, start_ms, recalled, covered, needs_search, needed_tokens)
+    lacks_shared = len(whole.shared) < len(recalled.inputs.sources.shared)
+    needs_search = lacks_messages or lacks_shared or bool(recalled.notes.messages.outdated)
+    return FirstBlock(block, sections, hits, start_ms, recalled, whole, covered, needs_search, needed_tokens)
 
 
 def _collect_hits(candidates: ContextCandidates, listed: set[MessageKey]) -> dict[MessageKey, SearchHit]:

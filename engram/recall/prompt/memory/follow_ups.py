@@ -76,7 +76,7 @@ async def _recall_earlier(
     past, past_sources = rewound or (steps, sources)
     past_request = request._replace(now_ms=_choose_earlier_time(own.inputs.now_ms, question.message, asked))
     until_then = sources._replace(recent=sources.recent[: followed.position + 1], task=())
-    inputs = past.build_inputs(past_request, until_then)._replace(has_whole_memory=own.inputs.has_whole_memory)
+    inputs = past.build_inputs(past_request, until_then)._replace(whole=own.inputs.whole)
     result = await past.search(inputs._replace(sources=past_sources, matches_only=not followed.is_likely), own.notes)
     result = result._replace(standing=own.result.standing)  # later pleas and secrets count
     inputs = inputs._replace(request=request, sources=sources, now_ms=own.inputs.now_ms)

@@ -13,7 +13,7 @@ from engram.recall.context.packing.packing import PackedContext, pack_context
 from engram.recall.context.request import ContextRequest
 
 SHORT_BLOCK_TOKENS: Final = 2_000
-"""For all messages of a short block."""
+"""For all messages of a short block. Shared memories add the room of their guesses."""
 
 
 def pack_ranked(
@@ -26,7 +26,7 @@ def pack_ranked(
     """Return a block of at most `budget` tokens, which repeats nothing that is `shown`."""
     if request.has_short_block and all(map(can_be_looked_up, candidates.hits)):
         list_tokens = pack_lists(candidates, shown, request.max_tokens, budget, tokens).tokens
-        budget = min(list_tokens + SHORT_BLOCK_TOKENS, budget)
+        budget = min(list_tokens + SHORT_BLOCK_TOKENS + candidates.shared_guess_tokens, budget)
     return _pack(candidates, shown, request.max_tokens, budget, tokens)
 
 
