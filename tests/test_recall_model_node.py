@@ -128,6 +128,16 @@ def node(tmp_path: Path, model: None):
         yield node
 
 
+def test_a_small_team_or_a_small_member_leaves_the_others_model_on(node: ServerProcess) -> None:
+    write(node, "team", [f"Task {number} is done." for number in range(80)], user="apollo")
+    settle(node)
+
+    for user, team in (("ann", "apollo"), ("apollo", "ann")):
+        prompt = read(node, user=user, prompt="openai", shared=team, max_tokens=900)
+        assert any("MiniLM" in name for name in get_models(prompt))
+        assert FACT in prompt["context"]
+
+
 def test_a_new_folder_ranks_only_broad_english_contexts_of_long_histories_by_it(node: ServerProcess) -> None:
     assert count_pending(node) > len(CHORES) // 2
     write(node, "short", [FACT], user="bob")

@@ -1,6 +1,6 @@
 """The options of `prompt` that a framework's hook passes on."""
 
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Iterable
 from datetime import datetime
 from typing import Any, Literal, TypedDict
 from zoneinfo import ZoneInfo
@@ -48,8 +48,8 @@ def resolve_prompt_options(options: PromptOptions, run_context: object) -> dict[
 
 
 def list_names(names: Collection[str]) -> list[str]:
-    """Return a collection as a list. A single text is one name, and not its letters."""
-    return [names] if isinstance(names, str) else sorted(names)
+    """Return a collection as a list. Anything else is one name: a text is not its letters, and the node refuses a number."""
+    return sorted(names) if isinstance(names, Iterable) and not isinstance(names, str) else [names]
 
 
 def encode_newer_options(time_zone: TimeZone | None, **others: object) -> dict[str, object]:

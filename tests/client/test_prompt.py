@@ -371,3 +371,24 @@ def test_wrong_input_is_refused_with_value_and_limit(engram: Engram, user: User)
         engram.user("somebody else").session(chat.session_id).prompt()
     with pytest.raises(NotFoundError):
         engram.session("no such session").prompt()
+
+
+@pytest.mark.parametrize("kind", ["nothing", "message", "fact", "team"])
+def test_an_erasure_in_a_shared_memory_ends_the_thinking_of_a_turn(engram: Engram, user: User, kind: str) -> None:
+    team = engram.user(f"{user.user_id}-team")
+    team.add("The code of the printer is 4711.", name="Ann")
+    team.pin("The printer is broken.")
+    user.add("What is the code of the printer?")
+    before = user.prompt("anthropic", shared=[team.user_id])
+    {
+        "nothing": lambda: team.add("The scanner works."),
+        "message": lambda: team.mentions.forget(team.mentions.find(speaker="Ann")),
+        "fact": lambda: team.unpin("The printer is broken."),
+        "team": team.forget,
+    }[kind]()
+    user.add_all([think(before, {"type": "tool_use", "id": "c", "name": "look_up", "input": {}})])
+    user.add_all([{"role": "user", "content": [{"type": "tool_result", "tool_use_id": "c"}]}])
+
+    after = user.prompt("anthropic", shared=[team.user_id])
+
+    assert ("4711" in str(after), count_thinking(after)) == (kind in {"nothing", "fact"}, kind == "nothing")

@@ -193,3 +193,24 @@ def test_the_trace_of_a_look_up_by_itself_shows_its_result(page: Page, node: Ser
     expect(page.locator(".sheet pre")).to_have_text(result.text)
     expect(page.locator(".sheet :is(img, script)")).to_have_count(0)
     check_looks(page, "look-up-trace")
+
+
+def test_a_shared_line_shows_its_owner_and_is_forgotten_there(page: Page, node: ServerProcess, chat: Session) -> None:
+    with Engram(node.url) as engram:
+        team = engram.user(f"team-{chat.session_id[:6]}")
+        team.add("The lake is closed on Friday.", name="Ann")
+        team.pin("Trips need two people.")
+        chat.prompt(shared=[team.user_id])
+        open_answer(page, chat)
+
+        expect(page.locator(".fidelity b")).to_have_text("This is what the model got.")
+        expect(page.locator("summary", has_text="Settings")).to_contain_text(f"with the memory of {team.user_id}")
+        for words in (f"Ann (in {team.user_id}): The lake", f"(in {team.user_id}) Trips"):
+            line = page.locator(".piece", has_text=words)
+            line.locator("summary").click()
+            expect(line.get_by_role("link", name=team.user_id)).to_have_attribute("href", f"#/users/{team.user_id}")
+        check_looks(page, "shared-line")
+        line.get_by_role("button", name="Forget").click()
+        page.get_by_role("dialog").get_by_role("button", name="Forget").click()
+        expect(page.locator(".piece", has_text="Trips")).to_have_count(0)
+        assert team.facts() == []

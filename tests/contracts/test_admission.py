@@ -92,18 +92,18 @@ def user(server):
         yield user
 
 
-def ask(user, route, query):
+def ask(user, route, query, **options):
     method, path = route.split()
-    parameters = {"query": query}
+    parameters = {"query": query, **options}
     if path == "/context":
         parameters["user_id"] = user.user_id
     if path == "/sessions/{session_id}/context":
         parameters["scope"] = "user"
     session = f"{user.user_id}-03-01" if path.endswith("/context") else f"{user.user_id}-01-05"
     path = path.format(user_id=user.user_id, session_id=session)
-    return (
-        user.call(method, f"{path}?{urlencode(parameters)}") if method == "GET" else user.call(method, path, parameters)
-    )
+    if method == "GET":
+        return user.call(method, f"{path}?{urlencode(parameters).replace('=True', '=true')}")
+    return user.call(method, path, parameters)
 
 
 def test_the_contract_has_every_route(user):
@@ -228,3 +228,43 @@ def test_a_reply_stays_private_without_the_text_of_its_request(user):
     assert [each["rules"] for each in context["explain"]["candidates"] if "fractures" in each["excerpt"]] == [
         ["private"]
     ] * 2
+
+
+@pytest.fixture
+def member(server):
+    with closing(http.client.HTTPConnection("127.0.0.1", server.port, timeout=60)) as connection:
+        yield User(connection, background=())
+
+
+@pytest.mark.parametrize("route", [each for each in ROUTES if not each.endswith("chat_context")])
+def test_a_member_gets_what_a_team_shares_and_no_more(user, member, route):
+    member.store_conversation("03-01", "Hello.")
+    member.store_conversation("01-05", "Hello.")
+    member.call("POST", f"/users/{member.user_id}/messages", say("Hello."))
+    options = {"shared": user.user_id if route.startswith("GET") else [user.user_id], "private": "always"}
+    if route.endswith("context"):
+        options["prompt"] = "openai"
+    queries = ["Plan a birthday dinner for my son. Is it on the checklist?", "What is my memorable word for the bank?"]
+
+    text, asked = (json.dumps(ask(member, route, query, explain=True, **options)) for query in queries)
+
+    assert [each for each in (SECRET, "77123") if each in text] == []
+    assert [each for each in ("marmalade", "Gotham", "Initech") if each in text + asked] == []
+    assert {kind for kind, fact in FACTS.items() if fact not in text} <= {"note", "wish"}
+    assert not re.search('"name": "(profile|wishes|summaries)"|"reason": "plea"', text)
+
+
+@pytest.mark.parametrize("look_up", [look_up, look_up_by_itself])
+def test_no_look_up_of_a_member_tells_what_is_private_in_a_team(user, member, look_up):
+    options = {"shared": [user.user_id], "private": "always"}
+    views = [look_up(member, {"since": "2026", "speaker": "any"}, **options)]
+    sessions = set(re.findall(r"#(\d+):", str(views)))
+    views += [look_up(member, {"read": f"#{key}:{number}"}, **options) for key in sessions for number in "012*"]
+
+    text = json.dumps(views)
+
+    assert FACTS["match"] in text
+    assert [each for each in (SECRET, "3309 is", "marmalade", "Gotham", "Initech") if each in text] == []
+    for exact in (SECRET[:6], "marmalade", "Initech"):
+        hidden, absent = (look_up(member, {"exact": each}, **options)["result"] for each in (exact, "xyzzy"))
+        assert hidden == absent

@@ -235,6 +235,14 @@ test("a later turn names no item that OpenAI may have deleted since", async () =
   assert.deepEqual(bodies.map(({ input }) => input.flatMap((item) => item.id ?? [])), [[], ["rs_1"], []]);
 });
 
+test("the model and its look-ups get the memory of a team", async () => {
+  const [{ chat }, { user: team }] = [openChat(), openChat()];
+  await team.add("The booth was $900.", { name: "Ann" });
+  const model = scriptModel([lookUp("$")], "900.");
+  await generateText({ model: withMemory(model, chat, { ...LOOKS_UP, shared: [team.userId] }), prompt: "Write a haiku." });
+  assert.match(model.received().at(-1), /Ann \(in .+\): The booth/);
+});
+
 test("what cannot work is refused with its remedy", async () => {
   const { user, chat } = openChat();
   const model = scriptModel();

@@ -82,3 +82,11 @@ def test_a_missing_claim_is_named_in_the_error(
 ) -> None:
     with pytest.raises(UnauthenticatedError, match=expected_detail):
         parse_claims(encode_claims(**fields), terms)
+
+
+@pytest.mark.parametrize(
+    ("fields", "shared"),
+    [({"engram_shared": ["a b", "c"]}, {"a b", "c"}), ({"engram_shared": "a b"}, {"a b"}), ({"shared": ["c"]}, set())],
+)
+def test_an_issuer_names_the_shared_memories_of_its_user(fields: dict[str, Any], shared: set[str]) -> None:
+    assert parse_claims(encode_claims(**OKTA, engram_user="ann", **fields), TERMS).access.shared == shared

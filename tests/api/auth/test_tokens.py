@@ -101,3 +101,29 @@ async def test_a_key_that_a_token_makes_ends_with_the_token(keyed: KeyedClient) 
 
     assert (await keyed.create_key(admin, rights=["read"]))[1]["code"] == "forbidden"
     assert (await keyed.create_key(admin, rights=["read"], expires_at="2026-05-01T00:30:00Z"))[0] == 200
+
+
+@pytest.mark.parametrize("path", ["/users/bob/prompt", "/users/bob/look_up"])
+async def test_a_member_reads_only_the_shared_memories_that_a_token_names(keyed: KeyedClient, path: str) -> None:
+    app = keyed.keys["tenant"]
+    for user_id, text in (
+        ("apollo", "We launch in May."),
+        ("zeus", "We launch in June."),
+        ("bob", "When do we launch?"),
+    ):
+        await keyed.request("POST", f"/users/{user_id}/messages", app, json={"role": "user", "content": text})
+    _, own = await keyed.create_key(app, rights=["read"], user_id="bob")
+    member = sign_token(app, user_id="bob", shared=["apollo"])
+
+    async def ask(key: str, *shared: str) -> tuple[int, str]:
+        status, body = await keyed.request("POST", path, key, json={"shared": shared})
+        return status, json.dumps(body)
+
+    assert "in May" in (await ask(member, "apollo", "bob"))[1]
+    assert "in May" not in (await ask(member))[1]
+    assert "in May" not in (await ask(sign_token(app, user_id="bob", agent_id="bot", shared=["apollo"]), "apollo"))[1]
+    for key, name in ((member, "zeus"), (member, "nobody"), (own["key"], "apollo")):
+        status, problem = await ask(key, name)
+        assert (status, f"shared has '{name}'" in problem, "--shared" in problem) == (403, True, True)
+    assert (await ask(sign_token(own["key"], shared=["apollo"]), "apollo"))[0] == 401
+    assert "in May" not in json.dumps((await keyed.request("GET", "/users/apollo/messages", member))[1])

@@ -481,6 +481,14 @@ async def test_a_run_has_the_time_zone_of_its_user(agent, model, chat):
     assert "2026-05-02" in model.texts[0]
 
 
+async def test_a_run_reads_the_teams_of_its_user(agent, model, chat, engram, session_id):
+    engram.user(team := f"{session_id}-team").pin("Releases need two reviewers.")
+
+    await Runner.run(agent, TASK, context={"teams": [team]}, **chat.with_prompt(QUIET, shared=itemgetter("teams")))
+
+    assert f"(in {team}) Releases" in model.texts[0]
+
+
 async def test_cache_markers_come_with_their_option(agent, model, chat):
     await run_plainly(agent, TASK, chat, cache_markers=True)
 

@@ -37,6 +37,7 @@ messages = st.builds(
     original=st.none() | texts,
     utc_offset_min=st.none() | st.integers(-1439, 1439),
     private=st.booleans(),
+    shared_by=st.none(),
 )
 sessions = st.builds(
     SessionRow,

@@ -21,8 +21,8 @@ const ITEM_START = /\n(?=- | {2}\S)/;
 /** In the result of a look-up: the reference of a message, or the dash of a passage. */
 const FOUND_PREFIX = /^(#\d|- )/;
 
-/** Without white space: a dash, perhaps with a date, or what ends with a speaker. */
-const ITEM_PREFIX = /^-$|[\]:]$/;
+/** Without white space: a dash, perhaps with a date or an owner, or what ends with a speaker. */
+const ITEM_PREFIX = /^-(\(in.+\))?$|[\]:]$/;
 
 /** What engram puts before a message: the time, the mark of a gap, a date, and the role if it is not that of the turn. */
 const MESSAGE_NOTES = /^(\[Time now: .*\s*)?(\[… messages left out …\]\s*)?(\[\d{4}-\d\d-\d\d\]\s*)?((tool|system): )?/;

@@ -2,7 +2,7 @@
 
 A secret is shown if its message matches the question clearly, or if it matches and the question names what it is: "my
 Stripe key". An earlier question does not count, nor does an English one that asks how or why, or is about "a password".
-A tool call's secret is shown only if the question names it, and a search masks it, too.
+That of a tool call or of a shared memory is shown only if the question names it. A search masks a call's, too.
 
 The latest sure secrets are also masked where another message repeats them. A message whose secret cannot be cut out is
 withheld, and a sentence with a secret is no standing instruction. A *code* has a weaker sign than a secret, or with
@@ -194,6 +194,8 @@ class Secrets:
             return False
         if self._may_name_secret and self._measure_own_fit(line) >= GENERAL_SUBJECT_FIT:
             return True
+        if line.hit is not None and line.hit.message.shared_by is not None:
+            return self._names_secret
         return self._names_secret or (_is_of_matching_exchange(line) and self._measure_own_fit(line) >= CONFIDENT_FIT)
 
     def _needs_codes(self, line: Line) -> bool:

@@ -19,8 +19,8 @@ DESCRIPTION: Final = (
 )
 
 SHARED_DESCRIPTION: Final = (
-    ' It also searches the memories that the user shares with other people. Their words have "(in …)"; '
-    "speaker takes a person's name, and user leaves them out."
+    ' It also searches the memories that the user shares with other people. Those lines have "(in …)". '
+    "speaker=user leaves them all out; a person's name finds theirs."
 )
 
 PARAMETERS: Final[dict[str, Message]] = {
