@@ -59,7 +59,7 @@ def test_each_kind_of_line_names_its_owner(member: User, team: User) -> None:
         f"Ann {mark}: {LAUNCH}",
         f"someone {mark}: The launch needs",
         f"- {mark} Releases",
-        f"txt] {mark} The",
+        f"- {mark} [party.txt] The",
     ):
         assert line in text
     for line in ("user: My launch badge", "- Releases", "- lives in: Porto", f"- {mark} lives in: Oslo", SHARED_NOTICE):
@@ -67,7 +67,7 @@ def test_each_kind_of_line_names_its_owner(member: User, team: User) -> None:
     for section in ("core", "knowledge", "memories"):
         assert {item.shared_by for item in list_items(prompt, section)} == {None, team.user_id}
     assert [item.shared_by for item in list_items(prompt, "files")] == [team.user_id]
-    assert f"#0] {mark} The launch party" in member.look_up("party", shared=[team.user_id]).text
+    assert f"- {mark} [party.txt#0] The launch party" in member.look_up("party", shared=[team.user_id]).text
 
 
 def test_a_name_without_a_memory_changes_nothing(engram: Engram, member: User) -> None:
@@ -169,6 +169,19 @@ def test_a_look_up_counts_both_and_can_tell_them_apart(member: User, team: User)
     assert member.look_up(**options).text.startswith("Found 3 messages of the user and of other people")
     assert "(in …)" in str(prompt["tools"])
     assert "(in …)" not in str(open_chat(member).prompt(memory_tool=True))
+
+
+def test_a_private_remark_does_not_come_along_with_its_neighbour(member: User, team: User) -> None:
+    open_chat(team).add(LAUNCH, name="Ann")
+    open_chat(team).add("No, 13 May.", name="Ann", private=True)
+    open_chat(team, "aside").add("Off the record, the launch is on 14 May.", name="Cleo")
+
+    prompt = ask(member, "When is the launch?", team, private="always", explain=True)
+
+    assert LAUNCH in get_text(prompt)
+    assert [each for each in ("13 May", "14 May") if each in f"{prompt} {prompt.context.explain}"] == []
+    assert (prompt.context.explain.search.sessions, prompt.context.explain.search.messages) == (2, 2)
+    assert {each.reason for each in prompt.context.omitted} <= {"duplicate"}
 
 
 def test_a_teams_password_is_masked_until_a_member_asks(member: User, team: User) -> None:

@@ -21,8 +21,8 @@ from engram.recall.context.layout.render import (
     INDENT,
     LINE_JOINER,
     TextSection,
+    add_shared_owner,
     format_date,
-    format_shared_owner,
     format_timestamp,
 )
 from engram.recall.context.layout.response_items import Item
@@ -206,8 +206,8 @@ def _limit_guesses(pieces: Sequence[_PassagePiece], inputs: ContextInputs, token
         return tokens_max, tokens_max
     match_tokens = inputs.count_tokens(_choose_heading(pieces)) if matches else 0
     owners = _list_shared_owners(matches, inputs)
-    texts = [*map(_format_prefix, matches), *set(map(_format_notice, matches))]
-    texts += [format_shared_owner(owners[each.log_index]) for each in matches if each.log_index in owners]
+    prefixes = [add_shared_owner(_format_prefix(each), owners.get(each.log_index)) for each in matches]
+    texts = [*prefixes, *set(map(_format_notice, matches))]
     match_tokens += sum(map(inputs.count_tokens, texts)) + sum([each.tokens + LINE_OVERHEAD_TOKENS for each in matches])
     unused_tokens = inputs.request.max_tokens - match_tokens - sum([row.tokens for row in inputs.sources.recent])
     share = 1 - GUESSES_SHARE if matches else GUESSES_SHARE

@@ -203,11 +203,15 @@ def _format_shared_speaker(message: MessageRow, owner: str) -> str:
         each if each in NAME_MARKS or unicodedata.category(each)[0] in "LMN" else " " for each in message.name or ""
     )
     speaker = format_speaker(message._replace(name=" ".join("".join(kept).split()), shared_by=None))
-    return f"{'someone' if speaker == 'user' else speaker} {format_shared_owner(owner)}"
+    return f"{'someone' if speaker == 'user' else speaker} {_format_shared_owner(owner)}"
 
 
-def format_shared_owner(owner: str) -> str:
-    """Return the mark of a line from a shared memory."""
+def add_shared_owner(prefix: str, owner: str | None) -> str:
+    """Return the prefix of a piece with its owner, if it is shared. That comes first, where no file's name can forge one."""
+    return prefix if owner is None else f"- {_format_shared_owner(owner)} {prefix.removeprefix('- ')}"
+
+
+def _format_shared_owner(owner: str) -> str:
     return f"(in {' '.join(owner.split())})"
 
 

@@ -14,7 +14,7 @@ from engram.projections.primary.rows import MessageKey, MessageRow, message_key
 from engram.recall.context.layout.render import (
     TODAY_HEADING,
     TextSection,
-    format_shared_owner,
+    add_shared_owner,
     format_timestamp,
     format_weekday_and_date,
 )
@@ -82,8 +82,7 @@ class ListSection(msgspec.Struct, frozen=True, kw_only=True):
 
     def format_line_start(self, row: ContextPiece) -> str:
         """Return the prefix of a piece, with its owner if it is shared."""
-        prefix, owner = self.format_prefix(row), self.shared_owners.get(row.log_index)
-        return prefix if owner is None else f"{prefix}{format_shared_owner(owner)} "
+        return add_shared_owner(self.format_prefix(row), self.shared_owners.get(row.log_index))
 
     @property
     def text_section(self) -> TextSection:

@@ -12,7 +12,7 @@ from engram.recall.context.admission.stage import Admission
 from engram.recall.context.inputs import ContextInputs
 from engram.recall.context.kinds.files import build_passage_item, format_passage_prefix, format_passage_reference
 from engram.recall.context.layout.passage_extraction import PassageFinder
-from engram.recall.context.layout.render import format_shared_owner
+from engram.recall.context.layout.render import add_shared_owner
 from engram.recall.context.layout.response_items import Item
 from engram.recall.files.selection import CANDIDATES, ChosenPassage, FileScope, PassageSelection, mark_dates
 from engram.recall.prompt.look_ups import notes
@@ -191,9 +191,7 @@ class PassageWriter:
         return (passage.log_index, passage.line_id) in self._page.shown.passages
 
     def _add(self, item: Item, passage: Passage) -> bool:
-        prefix = format_passage_prefix(passage, has_reference=True)
-        if item.shared_by is not None:
-            prefix += f"{format_shared_owner(item.shared_by)} "
+        prefix = add_shared_owner(format_passage_prefix(passage, has_reference=True), item.shared_by)
         is_added = self._page.add_passage(prefix, item, self._reserved_tokens)
         self._page.free_places -= is_added
         return is_added
