@@ -148,12 +148,12 @@ test("the memory tool is as strict as the app's own", async () => {
 
 test("a prompt and a look-up read a team's memory, until its speaker is forgotten", async () => {
   const [user, team] = [engram.user(uniqueId("bob")), engram.user(uniqueId("apollo"))];
-  const shared = [team.userId];
+  const shared = [team.id];
   await team.add("We launch on 12 May.", { name: "Ann" });
   await user.add("When do we launch?");
 
   assert.match(JSON.stringify(await user.prompt("openai", { shared })), /Ann \(in apollo.*12 May/);
-  assert.equal((await user.lookUp({ exact: "12 May", shared })).items[0].shared_by, team.userId);
+  assert.equal((await user.lookUp({ exact: "12 May", shared })).items[0].shared_by, team.id);
   await team.mentions.forget(await team.mentions.find({ speaker: "Ann" }));
   assert.doesNotMatch(JSON.stringify(await user.prompt("openai", { shared })), /12 May/);
 });

@@ -173,14 +173,15 @@ def test_a_look_up_counts_both_and_can_tell_them_apart(member: User, team: User)
 
 def test_a_private_remark_does_not_come_along_with_its_neighbour(member: User, team: User) -> None:
     open_chat(team).add(LAUNCH, name="Ann")
-    open_chat(team).add("No, 13 May.", name="Ann", private=True)
+    open_chat(team).add("Noted.", role="assistant")
+    open_chat(team).add("No, I meant 13 May.", name="Ann", private=True)
     open_chat(team, "aside").add("Off the record, the launch is on 14 May.", name="Cleo")
 
-    prompt = ask(member, "When is the launch?", team, private="always", explain=True)
+    prompt = ask(member, "Is the launch on 12 May?", team, private="always", explain=True, recall="strict")
 
     assert LAUNCH in get_text(prompt)
     assert [each for each in ("13 May", "14 May") if each in f"{prompt} {prompt.context.explain}"] == []
-    assert (prompt.context.explain.search.sessions, prompt.context.explain.search.messages) == (2, 2)
+    assert (prompt.context.explain.search.sessions, prompt.context.explain.search.messages) == (2, 3)
     assert {each.reason for each in prompt.context.omitted} <= {"duplicate"}
 
 

@@ -239,7 +239,7 @@ test("the model and its look-ups get the memory of a team", async () => {
   const [{ chat }, { user: team }] = [openChat(), openChat()];
   await team.add("The booth was $900.", { name: "Ann" });
   const model = scriptModel([lookUp("$")], "900.");
-  await generateText({ model: withMemory(model, chat, { ...LOOKS_UP, shared: [team.userId] }), prompt: "Write a haiku." });
+  await generateText({ model: withMemory(model, chat, { ...LOOKS_UP, shared: [team.id] }), prompt: "Write a haiku." });
   assert.match(model.received().at(-1), /Ann \(in .+\): The booth/);
 });
 

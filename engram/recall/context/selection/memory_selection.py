@@ -287,14 +287,13 @@ class MemorySelector(NamedTuple):
 
     def _penalize_other_users(self, candidates: RankedCandidates) -> Sequence[Candidate]:
         """Return the candidates with less fit for other users' messages: no question is personal for them."""
-        is_foreign = candidates.timeline.other_users_mask(self.own_sessions)
-        if self.question.is_only_about_period or self.question.may_resume:
-            # Without a subject, they could only match by their date, or by being as vague.
-            return [each for each in candidates.ranked if not is_foreign[each.row]]
-        lowered = [
-            replace(each, fit=each.fit - PERSONAL_DISCOUNT) if is_foreign[each.row] else each
-            for each in candidates.ranked
-        ]
+        timeline, question, ranked = candidates.timeline, self.question, candidates.ranked
+        is_foreign = timeline.other_users_mask(self.own_sessions)
+        if question.is_only_about_period or question.may_resume:
+            # Without a subject, they could only match by their date, or by being as vague. A team's days count, too.
+            is_dropped = is_foreign if question.may_resume else is_foreign & ~timeline.is_shared
+            ranked = [each for each in ranked if not is_dropped[each.row]]
+        lowered = [replace(each, fit=each.fit - PERSONAL_DISCOUNT) if is_foreign[each.row] else each for each in ranked]
         return sorted(lowered, key=attrgetter("fit"), reverse=True)
 
     def _find_matches(self, candidates: RankedCandidates) -> list[RelevantMatch]:
