@@ -200,6 +200,7 @@ def test_a_shared_line_shows_its_owner_and_is_forgotten_there(page: Page, node: 
         team = engram.user(f"team-{chat.session_id[:6]}")
         team.add("The lake is closed on Friday.", name="Ann")
         team.pin("Trips need two people.")
+        chat.add("Is the lake open?")
         chat.prompt(shared=[team.user_id])
         open_answer(page, chat)
 
