@@ -36,8 +36,10 @@ sys.stdin.read()
 
 def address(folder: Path) -> str | None:
     """Return where the node of a folder says that it serves."""
-    path = folder / "address"
-    return path.read_text().strip() if path.exists() else None
+    try:
+        return (folder / "address").read_text().strip()
+    except FileNotFoundError:
+        return None
 
 
 async def has_stopped(folder: Path) -> bool:

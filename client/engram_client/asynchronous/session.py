@@ -51,7 +51,7 @@ from engram_client.owner_queries import (
     move_question_into_body,
 )
 from engram_client.prompt import Prompt, PromptFormat
-from engram_client.prompt_options import PrivateMode, TimeZone, encode_newer_options, list_names
+from engram_client.prompt_options import PrivateMode, TimeZone, encode_newer_options
 from engram_client.wire import (
     AnswerView,
     Consolidation,
@@ -466,12 +466,9 @@ class AsyncSession:
         the tools in `keep_tools` whole while they fit. `time_zone` is the user's, such as "Europe/Berlin". The rest is as in `chat_context`.
 
         `memory_tool=True` lets the model search the memory: add its reply, and the next prompt has the result. The arguments
-        then have `tools`, so pass your own as `tools` here.
-
-        `shared` names up to eight further users, such as a team, whose memory the prompt reads, too.
+        then have `tools`, so pass your own as `tools` here. `shared` names up to eight further users, such as a team, whose memory is read, too.
 
         Raises:
-            ForbiddenError: The key is restricted to a user, and no token names one of `shared`.
             InvalidError: `system` takes more than three quarters of `max_tokens`.
             NotFoundError: The session has neither a message nor an owner.
         """
@@ -482,14 +479,8 @@ class AsyncSession:
             "max_matches": max_matches, "long_term_top_k": None if long_term_top_k is UNSET else long_term_top_k,
             "now": None if now is None else format_time(now, "now"), "today": today, "profile": profile, "files": files, "explain": explain,
         }  # fmt: skip
-        fields |= encode_newer_options(
-            time_zone,
-            memory_role=memory_role,
-            private=private,
-            memory_tool=memory_tool,
-            keep_tools=list_names(keep_tools),
-            shared=list_names(shared or ()),
-        )
+        newer = {"memory_role": memory_role, "private": private, "memory_tool": memory_tool}
+        fields |= encode_newer_options(keep_tools, shared, time_zone, **newer)
         call = self._build_call(routes.BUILD_PROMPT, _read_context, query={"as_of": as_of}, body=encode_json(fields))
         return Prompt(await self._transport.request(call), tools)
 
