@@ -457,15 +457,14 @@ class Session:
     ) -> Prompt:
         """Return the arguments of the call to a model that answers the message last added with `add`.
 
-        They have one system message, with `system` and the session's stored prompt; the chat, whole if it fits; and in the user's last turn
-        what is recalled, with today's date. Their beginning stays the same for several turns, so that the provider can cache it.
-        `cache_markers` says where; by default only for Anthropic. OpenAI's models from GPT-5.6 on need it, and older ones may refuse
-        it. `memory_role="system"` puts what is recalled after the system prompt instead, for small models. `private` says when
-        private messages are recalled: "never", "when_asked" (the default) or "always". A long run keeps the calls and results of
-        the tools in `keep_tools` whole while they fit. `time_zone` is the user's, such as "Europe/Berlin". The rest is as in `chat_context`.
+        They have one system message, with `system` and the session's stored prompt; the chat, whole if it fits; and what is recalled.
+        `cache_markers` marks their stable beginning; by default only for Anthropic. OpenAI's models from GPT-5.6 on need it, and older
+        ones may refuse it. `memory_role="system"` puts what is recalled after the system prompt, for small models. By default, `private`
+        messages are recalled only when asked for. `shared` names up to eight further users, such as a team, whose memory is read, too.
+        A long run keeps the steps of `keep_tools` whole while they fit. `time_zone` is the user's. The rest is as in `chat_context`.
 
         `memory_tool=True` lets the model search the memory: add its reply, and the next prompt has the result. The arguments
-        then have `tools`, so pass your own as `tools` here. `shared` names up to eight further users, such as a team, whose memory is read, too.
+        then have `tools`, so pass your own as `tools` here.
 
         Raises:
             InvalidError: `system` takes more than three quarters of `max_tokens`.
