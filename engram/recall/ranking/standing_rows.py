@@ -86,7 +86,7 @@ def find_standing_keys(
     instructions = _find_instructions(timeline, is_on_record)
     # Neither a key that an agent sends with every call nor a team's passwords may push out the user's own secrets.
     is_action = timeline.frame.is_action
-    kinds = [is_own & ~is_action, is_own & is_action, timeline.is_shared & ~timeline.is_hidden]
+    kinds = [is_own & ~is_action, is_own & is_action, timeline.is_shared_visible]
     secrets = [_take_latest(timeline.frame, has_secret & kind, ROWS_MAX) for kind in kinds]
     return StandingKeys(
         instructions=instructions,

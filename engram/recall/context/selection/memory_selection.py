@@ -197,8 +197,8 @@ class MemorySelector(NamedTuple):
         Return also the rows that a list or a total needs: all clear matches, and all of the question's period.
         """
         timeline = candidates.timeline
-        is_own_row = candidates.by_user & timeline.readable_mask(self.own_sessions)
-        is_own_row[[each.row for each in candidates.ranked if each.repeats_query]] = False
+        is_user_row = candidates.by_user & timeline.readable_mask(self.own_sessions)
+        is_user_row[[each.row for each in candidates.ranked if each.repeats_query]] = False
         found = self._find_matches(candidates)
         clear_rows = self._find_clear_rows(found, candidates)
         matches = [match for match in found if match.rank <= self.matches_max]
@@ -213,7 +213,7 @@ class MemorySelector(NamedTuple):
         if period := self.question.period:
             within = timeline.period_mask(period)
             period_rows = timeline.interleave_episodes(
-                self._narrow_to_subject(candidates, matches, is_own_row & within)
+                self._narrow_to_subject(candidates, matches, is_user_row & within)
             )
             by_time = self._select_from_period(candidates, period_rows)
             if by_time and self.question.is_only_about_period and all(span.end_ms <= self.now_ms for span in period):
@@ -221,10 +221,10 @@ class MemorySelector(NamedTuple):
                 is_kept = within | (timeline.loose_period_mask(period) & timeline.frame.may_have_repeats)
                 matches = [match for match in matches if is_kept[match.row] or match.fit >= CONFIDENT_FIT]
         elif self.question.may_resume and not self._has_confident_match(candidates):
-            by_time = self._select_from_previous_conversation(timeline, is_own_row & ~timeline.is_shared)
+            by_time = self._select_from_previous_conversation(timeline, is_user_row & ~timeline.is_shared)
         # Beside clear matches of the question's subject, the other messages of its period are mere fillers.
         has_subject = self.question.period_subject is not None and len(clear_rows) > LEADING_RANKS
-        selected = self._expand_matches(matches, () if has_subject else by_time, candidates, is_own_row)
+        selected = self._expand_matches(matches, () if has_subject else by_time, candidates, is_user_row)
         selected |= {each.row: each for each in further[:further_max]}
         selected |= {
             each.row: each for each in by_time if each.row not in selected and each.row not in candidates.conversation
@@ -238,9 +238,9 @@ class MemorySelector(NamedTuple):
         matches: Sequence[RelevantMatch],
         by_time: Sequence[SelectedRow],
         candidates: RankedCandidates,
-        is_own_row: Booleans,
+        is_user_row: Booleans,
     ) -> dict[int, SelectedRow]:
-        exchanges = [list(self._expand_match_to_exchange(match, candidates, is_own_row)) for match in matches]
+        exchanges = [list(self._expand_match_to_exchange(match, candidates, is_user_row)) for match in matches]
         if candidates.timeline.frame.has_actions:
             matches, exchanges = self._add_actions(matches, exchanges, candidates)
         leading = sum(match.rank <= LEADING_RANKS for match in matches)
@@ -249,7 +249,7 @@ class MemorySelector(NamedTuple):
         selected: dict[int, SelectedRow] = {}
         for each in chain(
             *exchanges[:leading],
-            _select_updates_to_conversation(matches[:leading], candidates, is_own_row),
+            _select_updates_to_conversation(matches[:leading], candidates, is_user_row),
             by_time,
             *exchanges[leading:],
         ):
@@ -357,13 +357,13 @@ class MemorySelector(NamedTuple):
         answers = [(timeline.find_answer(row), row) for row in rows]
         return selected + [SelectedRow(answer, "answer", row, SHORT_CHARACTERS) for answer, row in answers if answer]
 
-    def _select_from_previous_conversation(self, timeline: Timeline, is_own_row: Booleans) -> Sequence[SelectedRow]:
+    def _select_from_previous_conversation(self, timeline: Timeline, is_user_row: Booleans) -> Sequence[SelectedRow]:
         if self.session_key is not None:
-            is_own_row = is_own_row & ~timeline.session_mask([self.session_key])
+            is_user_row = is_user_row & ~timeline.session_mask([self.session_key])
         # A client's clock may be ahead of the node's.
         period = TimeSpan(self.now_ms - PREVIOUS_DAYS * DAY_MS, self.now_ms + DAY_MS)
         selected: list[SelectedRow] = []
-        for row in timeline.last_episode_rows(is_own_row & timeline.period_mask([period]))[
+        for row in timeline.last_episode_rows(is_user_row & timeline.period_mask([period]))[
             : -PREVIOUS_EXCHANGES - 1 : -1
         ].tolist():
             selected.append(SelectedRow(row, "previous_conversation", None, SHORT_CHARACTERS))
@@ -372,9 +372,9 @@ class MemorySelector(NamedTuple):
         return selected
 
     def _expand_match_to_exchange(
-        self, match: RelevantMatch, candidates: RankedCandidates, is_own_row: Booleans
+        self, match: RelevantMatch, candidates: RankedCandidates, is_user_row: Booleans
     ) -> Iterator[SelectedRow]:
-        """Yield a match, and then the rows that it brings along. `is_own_row` marks the other messages of the user who asks."""
+        """Yield a match, and then the rows that it brings along. `is_user_row` marks the other messages of the user who asks, and those of the people in shared memories."""
         timeline, row = candidates.timeline, match.row
         if row in candidates.conversation:
             yield SelectedRow(row, "match")
@@ -393,12 +393,12 @@ class MemorySelector(NamedTuple):
         surplus = min(match.margin, CONFIDENT_MARGIN) - math.log(match.rank)
         if exchange.follow_up is not None and _needs_follow_up(match, surplus, exchange.follow_up, timeline):
             yield _select_neighbour(exchange.follow_up, "follow_up", row, LONG_CHARACTERS, candidates)
-        if is_own_row[row] and match.rank <= LEADING_RANKS and surplus >= LATER_MARGIN:
-            yield from _select_similar_later_statements(row, candidates, is_own_row)
+        if is_user_row[row] and match.rank <= LEADING_RANKS and surplus >= LATER_MARGIN:
+            yield from _select_similar_later_statements(row, candidates, is_user_row)
         if match.margin - math.log(match.rank) >= ANSWER_MARGIN:
             yield from _select_answer_and_tool_results(match, exchange, answer_characters)
-        if is_own_row[row] and match.rank == 1 and match.margin >= ENDING_MARGIN:
-            yield from _select_episode_ending(row, candidates, is_own_row)
+        if is_user_row[row] and match.rank == 1 and match.margin >= ENDING_MARGIN:
+            yield from _select_episode_ending(row, candidates, is_user_row)
 
     def _passage_length_limits(self, match: RelevantMatch, candidates: RankedCandidates) -> tuple[int, int]:
         """Return how many characters the request of a match may have, and its answer."""
@@ -422,14 +422,14 @@ def _select_answer_and_tool_results(
         yield SelectedRow(step, "answer", match.row, SHORT_CHARACTERS)
 
 
-def _select_episode_ending(row: int, candidates: RankedCandidates, is_own_row: Booleans) -> Iterator[SelectedRow]:
+def _select_episode_ending(row: int, candidates: RankedCandidates, is_user_row: Booleans) -> Iterator[SelectedRow]:
     """Yield the last exchange of a row's episode, if that is near: it has the outcome, or says what is still to do."""
     timeline = candidates.timeline
     episodes = timeline.frame.episodes
     later = [
-        each for each in range(row + 1, min(row + ENDING_ROWS_MAX, len(is_own_row))) if episodes[each] == episodes[row]
+        each for each in range(row + 1, min(row + ENDING_ROWS_MAX, len(is_user_row))) if episodes[each] == episodes[row]
     ]
-    last = max((each for each in later if is_own_row[each]), default=None)
+    last = max((each for each in later if is_user_row[each]), default=None)
     if last is not None and len(later) < ENDING_ROWS_MAX - 1:
         yield _select_neighbour(last, "ending", row, SHORT_CHARACTERS, candidates)
         if (answer := timeline.find_answer(last)) is not None:
@@ -471,29 +471,29 @@ def _merge_selections(selected: SelectedRow, as_match: SelectedRow | None) -> Se
 
 
 def _select_updates_to_conversation(
-    matches: Sequence[RelevantMatch], candidates: RankedCandidates, is_own_row: Booleans
+    matches: Sequence[RelevantMatch], candidates: RankedCandidates, is_user_row: Booleans
 ) -> Iterator[SelectedRow]:
     """Yield rows that may supersede the best match in the conversation: an old conversation is resumed, and another came in between."""
     timeline = candidates.timeline
     whens_ms = timeline.frame.whens_ms
-    latest_ms = whens_ms.max(where=is_own_row, initial=0)
+    latest_ms = whens_ms.max(where=is_user_row, initial=0)
     for match in matches:
         if match.row in candidates.conversation and timeline.by_user[match.row] and whens_ms[match.row] < latest_ms:
-            yield from _select_similar_later_statements(match.row, candidates, is_own_row)
+            yield from _select_similar_later_statements(match.row, candidates, is_user_row)
             return
 
 
 def _select_similar_later_statements(
-    row: int, candidates: RankedCandidates, is_own_row: Booleans
+    row: int, candidates: RankedCandidates, is_user_row: Booleans
 ) -> Iterator[SelectedRow]:
-    """Yield the user's own later statements that resemble a row."""
+    """Yield the later statements among `is_user_row` that resemble a row."""
     timeline = candidates.timeline
     if candidates.baseline is None or (candidates.names_speaker and timeline.frame.has_talk):
         return  # a question about talk between people gets all that fits its budget anyway
     whens_ms = timeline.frame.whens_ms
     is_later = whens_ms > whens_ms[row]
     is_later[row + 1 :] |= whens_ms[row + 1 :] == whens_ms[row]
-    among = is_later & _mark_statements(timeline) & is_own_row
+    among = is_later & _mark_statements(timeline) & is_user_row
     for later, similarity in candidates.baseline.find_most_similar(row, among, LATER_MESSAGES):
         if similarity >= LATER_SIMILARITY:
             yield SelectedRow(later, "later", row, LONG_CHARACTERS)

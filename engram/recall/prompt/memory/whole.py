@@ -29,8 +29,10 @@ UNLIMITED: Final = sys.maxsize
 
 def list_whole_choices(inputs: ContextInputs, room: int) -> list[WholeMemories]:
     """Return which memories may fit together, the best choice first: the user's own gives way to no other."""
-    room = min(room, inputs.request.whole_memory_tokens)
     shared = inputs.sources.shared
+    if not shared:
+        return [WholeMemories(has_own=True)]
+    room = min(room, inputs.request.whole_memory_tokens)
     beside_own = _take_smallest(shared, room - _estimate_tokens(_list_other_chats(inputs)))
     choices = [WholeMemories(has_own=True, shared=beside_own), WholeMemories(has_own=True)]
     if alone := _take_smallest(shared, room):
