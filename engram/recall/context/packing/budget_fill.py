@@ -220,27 +220,31 @@ def add_guesses(allocation: BudgetAllocation, spent_max: int) -> None:
     own_max += allocation.shared_tokens
     spent = allocation.spent
     _unfold(allocation, spent_max, partial(_may_take_free_budget, allocation))
-    _add_shared_guesses(allocation, int((optional_max - allocation.spent) * SHARED_GUESSES_SHARE))
+    own_guesses, shared_guesses = _split_guesses(candidates.guesses)
+    _add_shared_guesses(allocation, shared_guesses, int((optional_max - allocation.spent) * SHARED_GUESSES_SHARE))
     own_max = min(own_max + allocation.spent - spent, optional_max)  # a long log must not push out an allergy
     if candidates.guess_tokens:
         _unfold(allocation, (allocation.spent + own_max) // 2, lambda repeats: repeats.lead.message.role == "user")
-    own_guesses = [group for group in candidates.guesses if not _is_shared(group)]
     _add_groups(allocation, [*candidates.long_answers, *own_guesses], own_max - allocation.spent)
     if candidates.guess_tokens:
         _unfold(allocation, own_max, lambda _: True)
-    _add_shared_guesses(allocation, optional_max - allocation.spent)
+    _add_shared_guesses(allocation, shared_guesses, optional_max - allocation.spent)
     if allocation.guesses:
         allocation.spent += notice_cost
 
 
-def _add_shared_guesses(allocation: BudgetAllocation, tokens_max: int) -> None:
-    candidates = allocation.candidates
-    tokens = min(candidates.shared_guess_tokens - allocation.shared_tokens, tokens_max)
-    _add_groups(allocation, filter(_is_shared, candidates.guesses), tokens)
+def _split_guesses(groups: Iterable[Sequence[SearchHit]]) -> tuple[list[Sequence[SearchHit]], ...]:
+    """Return the groups of the user's own memory, and those of shared memories."""
+    own: list[Sequence[SearchHit]] = []
+    shared: list[Sequence[SearchHit]] = []
+    for group in groups:
+        (shared if group and group[0].message.shared_by else own).append(group)
+    return own, shared
 
 
-def _is_shared(group: Sequence[SearchHit]) -> bool:
-    return any(hit.message.shared_by for hit in group[:1])
+def _add_shared_guesses(allocation: BudgetAllocation, groups: Iterable[Sequence[SearchHit]], tokens_max: int) -> None:
+    tokens = min(allocation.candidates.shared_guess_tokens - allocation.shared_tokens, tokens_max)
+    _add_groups(allocation, groups, tokens)
 
 
 def _measure_small_rests(candidates: ContextCandidates) -> int:
