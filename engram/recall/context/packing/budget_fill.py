@@ -238,7 +238,10 @@ def _split_guesses(groups: Iterable[Sequence[SearchHit]]) -> tuple[list[Sequence
     own: list[Sequence[SearchHit]] = []
     shared: list[Sequence[SearchHit]] = []
     for group in groups:
-        (shared if group and group[0].message.shared_by else own).append(group)
+        if group and group[0].message.shared_by:
+            shared.append(group)
+        else:
+            own.append(group)
     return own, shared
 
 
