@@ -73,6 +73,20 @@ def test_node_prints_its_address_and_stops_cleanly(served: Served) -> None:
     assert f"engram {__version__} serves {served.server.url}" in served.server.log
 
 
+@pytest.mark.node
+def test_a_node_prints_its_address_only_when_its_read_models_are_rebuilt(tmp_path: Path) -> None:
+    asyncio.run(DataFolder(tmp_path / "data").write(conversation(messages=10_000), folded=0))
+    command = [sys.executable, "-m", "engram", "serve", "--port", "0"]
+    environ = {"PYTHONPATH": str(PROJECT), "ENGRAM_RECALL_MODEL": "off"}
+    with subprocess.Popen(command, cwd=tmp_path, env=environ, stdout=subprocess.PIPE, text=True) as node:
+        try:
+            url = node.stdout.readline().split()[-1]
+            with urllib.request.urlopen(f"{url}/ready", timeout=60) as response:
+                assert response.status == 200
+        finally:
+            node.terminate()
+
+
 @pytest.mark.slow
 def test_no_thread_sets_a_variable_that_c_code_of_another_may_be_reading(served: Served) -> None:
     assert "a thread sets" not in served.server.log
