@@ -7,10 +7,8 @@
 ARG PYTHON_IMAGE=python:3.12-slim-bookworm
 
 FROM ${PYTHON_IMAGE} AS wheel
-COPY requirements/build.txt requirements/runtime.txt /src/requirements/
-# Of what engram runs on, the build needs two packages, too.
-RUN cd /src/requirements && sed -En '/^(packaging|pathspec)==/,/[^\\]$/p' runtime.txt >> build.txt \
- && pip install --no-cache-dir --disable-pip-version-check --root-user-action=ignore --no-deps --require-hashes -r build.txt
+COPY requirements/build.txt /tmp/
+RUN pip install --no-cache-dir --disable-pip-version-check --root-user-action=ignore --no-deps --require-hashes -r /tmp/build.txt
 COPY pyproject.toml hatch_build.py README.md LICENSE /src/
 COPY docs /src/docs
 COPY engram /src/engram

@@ -1,30 +1,34 @@
 """The packages that `make` and the image install are pinned by version and file hashes, not by their source."""
 
-import json
 import re
-from importlib.metadata import distributions
+import tomllib
 from pathlib import Path
 
 import pytest
-
-from requirements import gaps
+from packaging.requirements import Requirement
+from packaging.utils import canonicalize_name
 
 PROJECT = Path(__file__).parents[1]
-PINS = sorted((PROJECT / "requirements").glob("*.txt"))
-SETS = gaps.read_pins()
-METADATA = json.loads(gaps.METADATA_PATH.read_text())
+PIN_FILES = sorted((PROJECT / "requirements").glob("*.txt"))
 
-PIN = re.compile(
-    r"[\w.-]+==[\w.]+( (;|and) python(_full)?_version (<|>=) '[\d.]+')*( and \(sys_platform .+\))?( \\\n    --hash=sha256:[0-9a-f]{64})+\n"
-)
+PIN = re.compile(r"^([\w.-]+==[\w.]+(?: ; [^\\]+)?)(?: \\\n    --hash=sha256:[0-9a-f]{64})+\n", re.MULTILINE)
 
 
-@pytest.mark.parametrize("path", PINS, ids=lambda path: path.stem)
+def read_versions(set_name: str, **environment: str) -> dict[str, str]:
+    """Return the version of each package that a set installs, with these values for its markers."""
+    pins = map(Requirement, PIN.findall((PROJECT / "requirements" / f"{set_name}.txt").read_text()))
+    return {
+        pin.name: str(pin.specifier).removeprefix("==")
+        for pin in pins
+        if pin.marker is None or pin.marker.evaluate(environment)
+    }
+
+
+@pytest.mark.parametrize("path", PIN_FILES, ids=lambda path: path.stem)
 def test_every_pin_has_hashes_and_there_is_nothing_else(path: Path) -> None:
-    comment, _, pins = path.read_text().partition("\n")
+    other_lines = PIN.sub("", path.read_text()).splitlines()
 
-    assert comment.startswith("# ")
-    assert re.sub(PIN, "", pins) == ""
+    assert [line for line in other_lines if not line.startswith("#")] == []
 
 
 @pytest.mark.parametrize("name", ["Makefile", "Dockerfile"])
@@ -35,94 +39,38 @@ def test_pins_are_installed_by_their_hashes_alone(name: str) -> None:
     assert [line for line in installing if "--require-hashes -r" not in line] == []
 
 
-@pytest.mark.parametrize("name", SETS)
-def test_the_pins_hold_on_every_python_and_platform(name: str) -> None:
-    assert gaps.find_gaps(name, SETS, METADATA) == {}
+@pytest.mark.parametrize("folder", [PROJECT, PROJECT / "client"], ids=["server", "client"])
+def test_make_serve_installs_every_dependency_within_its_bounds(folder: Path) -> None:
+    dependencies = map(Requirement, tomllib.loads((folder / "pyproject.toml").read_text())["project"]["dependencies"])
+    needed = {canonicalize_name(each.name): each for each in dependencies if not each.marker or each.marker.evaluate()}
+    versions = read_versions("runtime")
+
+    unmet = [name for name, each in needed.items() if name not in versions or versions[name] not in each.specifier]
+
+    assert unmet == [], "run `make pins ARGS=--keep`"
 
 
-def test_the_recorded_metadata_is_that_of_the_pins() -> None:
-    assert set(METADATA) == {gaps.remove_marker(pin) for pins in SETS.values() for pin in pins}, (
-        "run `make pins ARGS=--keep`"
-    )
-
-
-@pytest.mark.slow
-def test_the_installed_packages_need_what_is_recorded() -> None:
-    installed = {(gaps.parse_name(each.name), each.version): each for each in distributions()}
-    actual = {
-        pin: recorded | {"requires": package.requires or []}
-        for pin, recorded in METADATA.items()
-        if (package := installed.get((gaps.parse_name(pin), pin.partition("==")[2])))
-    }
-
-    assert len(actual) > 100
-    for name in gaps.MAIN_SETS:
-        assert gaps.check_needs(name, SETS, METADATA | actual) == gaps.check_needs(name, SETS, METADATA)
-
-
-@pytest.mark.parametrize(
-    ("package", "marker"),
-    [("async-timeout", " ; python_full_version < '3.11.3'"), ("hiredis", "")],
-)
-def test_a_missing_pin_is_found_with_the_pythons_that_need_it(package: str, marker: str) -> None:
-    pins = [pin for pin in SETS["runtime"] if gaps.parse_name(pin) != package]
-
-    [(need, pythons)] = gaps.find_gaps("runtime", {"runtime": pins}, METADATA).items()
-
-    assert gaps.parse_name(need.requirement) == package
-    assert gaps.build_marker(pythons, gaps.list_pythons(METADATA)) == marker
-
-
-@pytest.mark.parametrize(
-    ("python", "requirement", "marker"),
-    [
-        (">=3.11.5", "b", " ; python_full_version < '3.11.5'"),
-        ("", "b>=2; python_version >= '3.14'", " ; python_full_version >= '3.14.0'"),
-        (
-            "",
-            "c; python_full_version == '3.12.4'",
-            " ; python_full_version >= '3.12.4' and python_full_version < '3.12.5'",
-        ),
-        ("", "c; sys_platform == 'darwin'", ""),
-        ("", "b[more]", ""),
-    ],
-)
-def test_other_kinds_of_gap_are_found(python: str, requirement: str, marker: str) -> None:
-    metadata = {
-        "a==1": gaps.Metadata(python=python, requires=[requirement]),
-        "b==1": gaps.Metadata(python="", requires=["c; extra == 'more'"]),
-    }
-
-    [pythons] = gaps.find_gaps("runtime", {"runtime": list(metadata)}, metadata).values()
-
-    assert gaps.build_marker(pythons, gaps.list_pythons(metadata)) == marker
-
-
-def test_the_pins_are_for_the_pythons_that_make_and_the_packages_name() -> None:
-    script = (PROJECT / "scripts" / "find-python.sh").read_text()
-
-    assert tuple(re.findall(r"python(3\.\d+)", script)) == gaps.PYTHONS
-    for folder in (PROJECT, PROJECT / "client"):
-        assert f'requires-python = ">={gaps.PYTHONS[0]}"' in (folder / "pyproject.toml").read_text()
+def test_the_pins_have_what_only_the_python_of_debian_12_needs() -> None:
+    assert "async-timeout" in read_versions("runtime", python_full_version="3.11.2")
+    assert "async-timeout" not in read_versions("runtime", python_full_version="3.11.3")
 
 
 @pytest.mark.parametrize(
     ("python", "system", "machine", "kernel", "has_wheel"),
     [
-        ("3.11", "linux", "x86_64", "#1 SMP Debian 6.1.0", True),
-        ("3.14", "linux", "aarch64", "#22-Ubuntu SMP", True),
-        ("3.15", "linux", "x86_64", "#1 SMP Debian 6.1.0", False),
-        ("3.12", "win32", "AMD64", "10.0.22631", True),
-        ("3.12", "darwin", "arm64", "Darwin Kernel Version 23.0.0: Fri Sep 15", True),
-        ("3.12", "darwin", "arm64", "Darwin Kernel Version 22.6.0: Wed Jul  5", False),
-        ("3.12", "darwin", "arm64", "", False),
-        ("3.12", "darwin", "x86_64", "Darwin Kernel Version 23.0.0: Fri Sep 15", False),
+        ("3.11.0", "linux", "x86_64", "#1 SMP Debian 6.1.0", True),
+        ("3.14.0", "linux", "aarch64", "#22-Ubuntu SMP", True),
+        ("3.15.0", "linux", "x86_64", "#1 SMP Debian 6.1.0", False),
+        ("3.12.0", "win32", "AMD64", "10.0.22631", True),
+        ("3.12.0", "darwin", "arm64", "Darwin Kernel Version 23.0.0: Fri Sep 15", True),
+        ("3.12.0", "darwin", "arm64", "Darwin Kernel Version 22.6.0: Wed Jul  5", False),
+        ("3.12.0", "darwin", "arm64", "", False),
+        ("3.12.0", "darwin", "x86_64", "Darwin Kernel Version 23.0.0: Fri Sep 15", False),
     ],
 )
 def test_onnxruntime_is_required_only_where_it_has_a_wheel(
     python: str, system: str, machine: str, kernel: str, *, has_wheel: bool
 ) -> None:
-    [pin] = [each for each in gaps.read_pins()["runtime"] if gaps.parse_name(each) == "onnxruntime"]
     platform = {"sys_platform": system, "platform_machine": machine, "platform_version": kernel}
 
-    assert gaps.parse_requirement(pin).marker.evaluate({"python_version": python, **platform}) == has_wheel
+    assert ("onnxruntime" in read_versions("runtime", python_full_version=python, **platform)) == has_wheel

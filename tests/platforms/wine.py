@@ -216,7 +216,7 @@ def _create_environment() -> None:
 
 
 def _install_libraries() -> None:
-    pins = "".join((PROJECT / "requirements" / f"{name}.txt").read_text() for name in ("runtime", "dev"))
+    pins = (PROJECT / "requirements" / "dev.txt").read_text()
     (ROOT / "pins.txt").write_text("\n".join(re.findall(r"^[\w.-]+==[^\\\n]+", pins, re.MULTILINE)))
     platform = ["--python-platform", "x86_64-pc-windows-msvc", "--python-version", PYTHON_VERSION]
     projects = ["-r", PROJECT / "pyproject.toml", "-r", PROJECT / "client" / "pyproject.toml", "mcp", "pip"]
