@@ -142,12 +142,37 @@ _LOCOMO: Final = Dataset(
     build=partial(cut_list, "locomo10.json", LOCOMO_TUNED_COUNT),
 )
 
-_LONGMEMEVAL_QUESTIONS: Final = (
+_LONGMEMEVAL_TUNED_QUESTIONS: Final = (
     "031748ae_abs", "09d032c9", "0edc2aef", "2788b940", "35a27287", "38146c39", "4d6b87c8", "57f827a0", "6a1eabeb",
     "6d550036", "71017277", "75832dbd", "81507db6", "852ce960", "95228167", "9ee3ecd6", "a89d7624", "c4a1ceb8",
     "d851d5ba", "e47becba", "eace081b", "gpt4_2ba83207", "gpt4_59149c77", "gpt4_59c863d7", "gpt4_7f6b06db",
     "gpt4_93159ced_abs", "gpt4_ab202e7f",
 )  # fmt: skip
+
+_LONGMEMEVAL_UNTUNED_QUESTIONS: Final = (
+    "00ca467f", "06878be2", "06db6396", "07741c45", "09ba9854", "09ba9854_abs", "0a995998", "0f05491a", "195a1a1b",
+    "1a1907b4", "1b9b7252", "1d4da289", "1de5cff2", "1e043500", "2311e44b", "27016adc", "2c63a862", "2e6d26dc",
+    "2ebe6c90", "3249768e", "36580ce8", "488d3006", "4f54b7c9", "51a45a95", "54026fce", "58bf7951", "6071bd76",
+    "60bf93ed_abs", "61f8c8f8", "6222b6eb", "6456829e", "65240037", "66f24dbb", "6ae235be", "6aeb4375", "6b168ec8",
+    "6b7dfb22", "70b3e69b", "720133ac", "7405e8b1", "80ec1f4f_abs", "86f00804", "87f22b4a", "89941a94", "8ebdbe50",
+    "95bcc1c8", "a08a253f", "a11281a2", "a2f3aa27", "a3045048", "ac031881", "ad7109d1", "b01defab", "b5ef892d",
+    "b6019101", "bc8a6e93_abs", "bcbe585f", "c14c00dd", "c2ac3c61", "c4ea545c", "c4f10528", "c6853660", "c8c3f81d",
+    "ceb54acb", "e3038f8c", "e831120c", "e8a79c70", "eac54adc", "eac54add", "eaca4986", "ef66a6e5", "f35224e0",
+    "gpt4_15e38248", "gpt4_18c2b244", "gpt4_194be4b3", "gpt4_2f56ae70", "gpt4_372c3eed", "gpt4_385a5000",
+    "gpt4_4929293b", "gpt4_4edbafa2", "gpt4_68e94288", "gpt4_6ed717ea", "gpt4_70e84552", "gpt4_70e84552_abs",
+    "gpt4_78cf46a3", "gpt4_7de946e7", "gpt4_7fce9456", "gpt4_88806d6e", "gpt4_93f6379c", "gpt4_a56e767c",
+    "gpt4_b0863698", "gpt4_b4a80587", "gpt4_cd90e484", "gpt4_d31cdae3", "gpt4_d9af6064", "gpt4_e414231f",
+    "gpt4_f49edff3", "gpt4_fa19884c", "gpt4_fa19884d", "gpt4_fe651585",
+)  # fmt: skip
+"""Drawn at random. None is a tuned question, or its variant with or without `_abs`."""
+
+_LONGMEMEVAL: Final = Dataset(
+    target="data/longmemeval_s_dev.json.xz",
+    base_url="https://huggingface.co/datasets/xiaowu0162/longmemeval-cleaned/resolve/98d7416c24c778c2fee6e6f3006e7a073259d48f",
+    files=["longmemeval_s_cleaned.json"],
+    sha256="d6f21ea9d60a0d56f34a05b609c79c88a451d2ae03597821ea3d5a9678c3a442",
+    build=partial(cut_questions, "longmemeval_s_cleaned.json", _LONGMEMEVAL_TUNED_QUESTIONS),
+)
 
 DATASETS: Final = (
     Dataset(
@@ -196,12 +221,17 @@ DATASETS: Final = (
         truncated=(),
         sha256="a2fb90638c3c3ad160e81995c5938f673db0a5f99de5c29dd432f90d34522d54",
     ),
-    Dataset(
-        target="data/longmemeval_s_dev.json.xz",
-        base_url="https://huggingface.co/datasets/xiaowu0162/longmemeval-cleaned/resolve/98d7416c24c778c2fee6e6f3006e7a073259d48f",
-        files=["longmemeval_s_cleaned.json"],
-        sha256="d6f21ea9d60a0d56f34a05b609c79c88a451d2ae03597821ea3d5a9678c3a442",
-        build=partial(cut_questions, "longmemeval_s_cleaned.json", _LONGMEMEVAL_QUESTIONS),
+    _beam_dataset(
+        tier="1M",
+        key_prefix="1M-",
+        numbers=(3, 4, 5, 6, 7, 8, 15, 17, 31, 32),
+        truncated=(6,),
+        sha256="6ee767739c61733bb6a065c4c122985722464b43e8f8d8b65ffe4dc494056345",
+    )._replace(target="data/beam_1m_untuned.json.xz"),
+    _LONGMEMEVAL,
+    _LONGMEMEVAL._replace(
+        target="data/longmemeval_s_untuned.json.xz",
+        build=partial(cut_questions, "longmemeval_s_cleaned.json", _LONGMEMEVAL_UNTUNED_QUESTIONS),
     ),
     Dataset(
         target="data/agent_runs_dev.json.xz",
@@ -238,14 +268,16 @@ def download_file(url: str, path: Path, progress: Progress) -> None:
     progress.remove_task(task)
 
 
-def fetch_dataset(dataset: Dataset, folder: Path, progress: Progress) -> None:
+def fetch_dataset(dataset: Dataset, folder: Path, progress: Progress, *, keeps_downloads: bool) -> None:
     """Download, check and build `dataset`. Its target appears whole or not at all.
+
+    With `keeps_downloads`, the files stay for another subset of them.
 
     Raises:
         DownloadError: A download failed, and is kept for the next run; or the checksum differs, and the files are deleted.
     """
     target = folder / dataset.target
-    work = target.with_name(f".{target.name}.partial")
+    work = target.with_name(f".{dataset.sha256[:16]}.partial")
     sources, output = work / "sources", work / "output"
     digest = hashlib.sha256()
     for name in dataset.files:
@@ -264,22 +296,25 @@ def fetch_dataset(dataset: Dataset, folder: Path, progress: Progress) -> None:
         shutil.rmtree(output)
     dataset.build(sources, output)
     output.rename(target)
-    shutil.rmtree(work)
+    if not keeps_downloads:
+        shutil.rmtree(work)
 
 
 def fetch_missing(datasets: Sequence[Dataset], folder: Path) -> int:
     """Fetch the data sets that `folder` lacks, and return the exit code: 1 if one of them failed."""
     console = Console(stderr=True, markup=False, highlight=False, soft_wrap=True)
     failures = 0
-    for dataset in datasets:
+    for position, dataset in enumerate(datasets):
         if (folder / dataset.target).exists():
             console.print(f"{dataset.target}: already there")
             continue
         console.print(f"{dataset.target}: downloading from {dataset.base_url}")
+        later = [each for each in datasets[position + 1 :] if not (folder / each.target).exists()]
+        is_needed_again = any(each.sha256 == dataset.sha256 for each in later)
         columns = (TextColumn("  {task.description}"), BarColumn(), DownloadColumn())
         try:
             with Progress(*columns, console=console, transient=True, disable=not console.is_terminal) as progress:
-                fetch_dataset(dataset, folder, progress)
+                fetch_dataset(dataset, folder, progress, keeps_downloads=is_needed_again)
         except (DownloadError, OSError) as error:
             console.print(f"{dataset.target}: FAILED: {error}", style="bold red")
             failures += 1

@@ -77,10 +77,9 @@ def load_beam(selection: BeamSelection) -> tuple[list[Haystack], dict[str, Quest
         return _load_chat_folders(selection)
     data = read_json(path)
     if isinstance(data, dict) and data and all(_is_chat(value) for value in data.values()):
-        if selection.tier:
-            _parse_tier(selection.tier)
+        tier = _parse_tier(selection.tier or "100K")
         names = list(data)[: selection.limit or None]
-        chats = [_parse_chat(name, data[name]["chat"], data[name]["probing_questions"], "100K") for name in names]
+        chats = [_parse_chat(name, data[name]["chat"], data[name]["probing_questions"], tier) for name in names]
         return chats, {name: QuestionFile(data[name]["probing_questions"], None) for name in names}
     entries = _extract_entries(data, path)
     chosen = [entry for entry in entries if not selection.tier or _has_tier(entry, selection)]

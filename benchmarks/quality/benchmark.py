@@ -41,7 +41,9 @@ class Benchmark(NamedTuple):
 def build_run_config(options: argparse.Namespace, benchmark: Benchmark) -> RunConfig:
     """Return the configuration of a new run."""
     settings = {name: getattr(options, name) for name in SETTINGS} | dict(benchmark.settings)
-    settings |= {name: value for name in ("questions", "sample", "compare") if (value := getattr(options, name))}
+    settings |= {
+        name: value for name in ("questions", "sample", "one_per_kind", "compare") if (value := getattr(options, name))
+    }
     size = options.dataset.stat().st_size if options.dataset.is_file() else "folder"
     return RunConfig(
         run_id=f"quality-{secrets.token_hex(4)}",

@@ -30,7 +30,7 @@ from benchmarks.quality.run import LONG_AGO, collect_answer, create_progress
 from benchmarks.quality.sources import LOOK_UPS, PROMPT, WHOLE_HISTORY
 from benchmarks.recall.plain_contexts import PlainChatContexts
 from benchmarks.recall.prompt_client import PromptClient
-from benchmarks.recall.public_histories import REQUEST_DELAY
+from benchmarks.recall.public_histories import choose_request_time
 from engram.errors import ConfigError
 from engram.inference.chat import ChatMessage, ChatRequest
 from engram.inference.pretrained.recall_model import load_recall_model
@@ -158,7 +158,8 @@ class _History:
         except ConfigError as error:
             raise ServerError(str(error)) from None
         self._client, self._user_id, self._tokens = client, user_id, tokens
-        self._now = max(map(_get_time, haystack.turns)) + REQUEST_DELAY
+        last = max(map(_get_time, haystack.turns))
+        self._now = choose_request_time(last, max(question.now or last for question in haystack.questions))
         self._lines = [_format_line(turn) for turn in haystack.turns]
         for number, (_, group) in enumerate(groupby(haystack.turns, lambda turn: turn.session)):
             turns = list(group)

@@ -27,6 +27,15 @@ Json = Any
 LOCOMO_KINDS = {1: "multi-hop", 2: "temporal", 3: "open-domain", 4: "single-hop", 5: "adversarial"}
 """LoCoMo numbers its categories; the last one asks for what was never said."""
 
+LONGMEMEVAL_CRITERION = "The answer gives all of this, or every step that leads to it: {answer}"
+LONGMEMEVAL_CRITERIA = {
+    "temporal-reasoning": f"{LONGMEMEVAL_CRITERION} (A number of days, weeks or months may be off by one.)",
+    "knowledge-update": "The answer gives this as the current state, with or without earlier ones: {answer}",
+    "single-session-preference": "The answer rightly uses what is known of the user, though it may omit points of this: {answer}",
+    "abstention": "The answer says that the question cannot be answered from what is known. The cause is: {answer}",
+}
+"""What LongMemEval's own evaluator accepts, for the kinds of question that differ from `LONGMEMEVAL_CRITERION`."""
+
 OPENERS: Mapping[str, Callable[..., Any]] = {".xz": lzma.open, ".gz": gzip.open}
 
 
@@ -60,7 +69,7 @@ class BenchmarkQuestion(NamedTuple):
     location: tuple[str, str, int] | None = None
     """BEAM only: the conversation, the group, and the position in that group, in the file that its evaluator reads."""
     rubric: tuple[str, ...] = ()
-    """BEAM only: the criteria of a full answer."""
+    """The criteria of a full answer, which BEAM and LongMemEval have."""
 
 
 class Haystack(NamedTuple):
@@ -192,17 +201,29 @@ def _parse_longmemeval_entry(entry: Json, where: str) -> Haystack:
             if text.strip():
                 turns.append(Turn(turn_id, role, text, begins[number] + position * STEP, str(names[number])))
                 gold_turn_ids.update([turn_id] if message.get("has_answer") else [])
+    kind, answer = require_field(entry, "question_type", str, where), str(entry.get("answer", ""))
+    is_abstention = question_id.endswith("_abs")
+    criterion = LONGMEMEVAL_CRITERIA.get("abstention" if is_abstention else kind, LONGMEMEVAL_CRITERION)
     question = BenchmarkQuestion(
         question_id=question_id,
-        kind=require_field(entry, "question_type", str, where),
+        kind=kind,
         text=require_field(entry, "question", str, where),
-        answer=str(entry.get("answer", "")),
-        now=_parse_time(parse_longmemeval_time, entry["question_date"], where) if entry.get("question_date") else None,
+        answer=answer,
+        now=_parse_question_time(entry, turns, where),
         turns=frozenset(gold_turn_ids),
         sessions=frozenset(map(str, require_field(entry, "answer_session_ids", list, where))),
-        is_abstention=question_id.endswith("_abs"),
+        is_abstention=is_abstention,
+        rubric=(criterion.format(answer=answer),),
     )
     return Haystack(question_id, turns, [question])
+
+
+def _parse_question_time(entry: Json, turns: Sequence[Turn], where: str) -> datetime | None:
+    """Return when a question of LongMemEval is asked. Some of its sessions have a later hour of that day, so it waits for them."""
+    if not entry.get("question_date"):
+        return None
+    asked = _parse_time(parse_longmemeval_time, entry["question_date"], where)
+    return max([asked, *(turn.when + STEP for turn in turns if turn.when)])
 
 
 def _parse_locomo_entry(entry: Json, audit: Json, categories: frozenset[int], number: int, file: str) -> Haystack:

@@ -34,7 +34,7 @@ def run_benchmark(options: argparse.Namespace, prog: str, load: Callable[[], Ben
     """Run a benchmark; return the exit code. An error in the input or of a server is reported in one line."""
     try:
         _check_options(options)
-        benchmark = _select_questions(load(), options.sample, options.questions)
+        benchmark = _select_questions(load(), options)
         _check_question_ids(benchmark)
         if options.mode == "qa":
             run_type = ComparisonRun if options.compare else QaRun
@@ -57,12 +57,20 @@ def _check_options(options: argparse.Namespace) -> None:
         raise InvalidDatasetError("--learn is for a node that is started: add --start-engram")
 
 
-def _select_questions(benchmark: Benchmark, sample_size: int, count: int) -> Benchmark:
-    haystacks = [
-        haystack._replace(questions=_sample(haystack.questions, sample_size)[: count or None])
-        for haystack in benchmark.haystacks
-    ]
+def _select_questions(benchmark: Benchmark, options: argparse.Namespace) -> Benchmark:
+    haystacks = []
+    for haystack in benchmark.haystacks:
+        questions = _keep_first_of_each_kind(haystack.questions) if options.one_per_kind else haystack.questions
+        questions = _sample(questions, options.sample)
+        haystacks.append(haystack._replace(questions=questions[: options.questions or None]))
     return benchmark._replace(haystacks=haystacks)
+
+
+def _keep_first_of_each_kind(questions: Sequence[BenchmarkQuestion]) -> Sequence[BenchmarkQuestion]:
+    first_by_kind: dict[str, BenchmarkQuestion] = {}
+    for question in questions:
+        first_by_kind.setdefault(question.kind, question)
+    return list(first_by_kind.values())
 
 
 def _sample(questions: Sequence[BenchmarkQuestion], size: int) -> Sequence[BenchmarkQuestion]:

@@ -132,6 +132,9 @@ def _add_run_options(parser: argparse.ArgumentParser) -> None:
         default=0,
         help="only N random questions of each conversation, the same in every run; 0: all",
     )
+    group.add_argument(
+        "--one-per-kind", action="store_true", help="only the first question of each kind in each conversation"
+    )
     group.add_argument("--resume", action="store_true", help="go on after an interrupted run, with the same options")
     group.add_argument(
         "--progress-every", type=make_integer_parser(1, 10**9), default=50, help="a line every N questions (50)"

@@ -2,7 +2,7 @@
 
 import json
 from collections.abc import Iterator, Sequence
-from datetime import timedelta
+from datetime import datetime, timedelta
 from itertools import groupby
 from pathlib import Path
 from typing import Any, Final
@@ -33,7 +33,11 @@ CUE_HISTORY_COUNT: Final = 2
 """So each history has some 200 cues of LoCoMo-Plus. With fewer, a prompt has room for most, and hardly needs to choose."""
 
 REQUEST_DELAY: Final = timedelta(days=1)
-"""A request comes so long after the last message, unless the data has a later time for it."""
+
+
+def choose_request_time(last_message: datetime, asked: datetime) -> datetime:
+    """Return the time that the data has for a request, or `REQUEST_DELAY` after the last message if that is not later."""
+    return asked if asked > last_message else last_message + REQUEST_DELAY
 
 
 def load_set(name: str, folder: Path) -> list[Conversation]:
@@ -113,7 +117,7 @@ def to_users(set_name: str, conversations: Sequence[Conversation]) -> Iterator[J
         yield {
             "id": f"{set_name}-{number}",
             "set": set_name,
-            "now": (asked if asked > last else last + REQUEST_DELAY).isoformat(),
+            "now": choose_request_time(last, asked).isoformat(),
             "conversations": [
                 {
                     "time": session[0].when.isoformat(),

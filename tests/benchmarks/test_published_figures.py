@@ -7,10 +7,10 @@ from pathlib import Path
 import numpy as np
 import pytest
 
-from benchmarks import beam_engram, locomo_engram, locomo_plus_engram
+from benchmarks import beam_engram, locomo_engram, locomo_plus_engram, longmemeval_engram
 from benchmarks.quality.answers import parse_rubric_verdict
 from benchmarks.quality.comparison import SYSTEM
-from benchmarks.quality.data import load_locomo_plus
+from benchmarks.quality.data import load_locomo_plus, load_longmemeval
 from benchmarks.quality.sources import DEFAULT_SOURCES, SOURCES
 from benchmarks.recall import long_histories
 from benchmarks.recall.datasets import parse_beam_entry, parse_locomo_entries
@@ -91,6 +91,29 @@ def test_beam_has_every_ability_that_names_its_evidence() -> None:
     assert [each.text for each in chat.questions] == ["When does my sprint end?", "Sum it up."]
 
 
+def test_each_kind_of_longmemeval_has_its_own_criterion(tmp_path: Path) -> None:
+    entries = quality_sets.longmemeval(3)
+    entries[1]["question_type"] = "temporal-reasoning"
+
+    plain, temporal, unanswerable = (
+        each.questions[0].rubric[0] for each in load_longmemeval(write_json(tmp_path / "data.json", entries))
+    )
+
+    assert plain.endswith("Ottoline")
+    assert ("off by one" in plain, "off by one" in temporal) == (False, True)
+    assert "cannot be answered" in unanswerable
+
+
+def test_a_question_of_longmemeval_waits_for_the_sessions_of_its_day(tmp_path: Path) -> None:
+    [entry] = quality_sets.longmemeval(1)
+    entry["question_date"] = "2023/05/04 (Thu) 08:00"
+
+    [haystack] = load_longmemeval(write_json(tmp_path / "data.json", [entry]))
+
+    assert haystack.questions[0].now > haystack.turns[-1].when
+    assert haystack.questions[0].now.day == 4
+
+
 def fill_one_line(roles, query="red boat"):
     texts = ["red boat red boat", "crimson vessel", "red boat for sale", "good night"]
     vectors = list(np.array([[0.0], [1.0], [0.9], [0.1]], np.float32))
@@ -125,20 +148,38 @@ def test_a_comparison_scores_each_ability_of_beam_by_its_rubric(tmp_path: Path) 
     chat[0]["turns"][0][1]["content"] = "Get a greyhound."
     questions = {
         "abstention": [{"question": "Who is my vet?", "rubric": ["don't know"]}],
-        "summarization": [{"question": "Sum it up.", "rubric": ["greyhound", "sprint"]}],
+        "summarization": [{"question": "Sum it up.", "rubric": ["greyhound", "sprint"]}] * 2,
     }
     dataset = write_json(tmp_path / "data.json", {"1": {"chat": chat, "probing_questions": questions}})
     with Models() as models:
         argv = [
             *("--dataset", str(dataset), "--output-dir", str(tmp_path), "--sources", "hybrid-user", "whole history"),
             *("--engram-url", f"http://127.0.0.1:{find_free_port()}", "--start-engram", "--llm-base-url", models.url),
-            *("--mode", "qa", "--compare", "--judge", "--yes"),
+            *("--mode", "qa", "--compare", "--judge", "--yes", "--one-per-kind"),
         ]
         code = beam_engram.main(argv)
 
     report = " ".join((tmp_path / "beam_qa_summary.md").read_text().replace("|", " ").split())
     assert code == 0
     assert "abstention 1.000 0.000 summarization 0.000 0.500 all 0.500 0.250" in report
+
+
+@pytest.mark.node
+@pytest.mark.long
+def test_a_comparison_asks_longmemeval_on_its_day_and_judges_an_unanswerable_question(tmp_path: Path) -> None:
+    minilm()
+    dataset = write_json(tmp_path / "data.json", quality_sets.longmemeval(1))
+    with Models() as models:
+        argv = [
+            *("--dataset", str(dataset), "--output-dir", str(tmp_path), "--sources", "prompt", "hybrid"),
+            *("--engram-url", f"http://127.0.0.1:{find_free_port()}", "--start-engram", "--llm-base-url", models.url),
+            *("--mode", "qa", "--compare", "--judge", "--yes"),
+        ]
+        code = longmemeval_engram.main(argv)
+
+    assert code == 0
+    assert ["2023-06-06" in each for each in models.prompts[:2]] == [True, True]
+    assert ["cannot be answered" in each for each in models.prompts[2:]] == [True, True]
 
 
 @pytest.mark.node

@@ -17,6 +17,9 @@ from tests.test_recall_model_node import CHORES
 
 pytestmark = [pytest.mark.node, pytest.mark.long]
 
+MANY_CHORES = [f"In {town}, {chore}" for town in ("Porto", "Graz", "Lyon") for chore in CHORES]
+"""Too many for a prompt to have the memory whole."""
+
 QUESTION = "Which chores did Ada do?"
 """Its prompt has no room for the dog."""
 
@@ -53,7 +56,7 @@ def compare(folder: Path, reply_in_loop):
     [entry] = quality_sets.locomo()
     entry["qa"] = [entry["qa"][0] | {"question": QUESTION}] * 2
     entry["conversation"]["session_2"] += [
-        {"speaker": "Ada", "dia_id": f"D2:{number}", "text": text} for number, text in enumerate(CHORES, 2)
+        {"speaker": "Ada", "dia_id": f"D2:{number}", "text": text} for number, text in enumerate(MANY_CHORES, 2)
     ]
     with ModelServer({"/chat/completions": respond}) as model:
         argv = [

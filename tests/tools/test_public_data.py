@@ -4,6 +4,7 @@ import hashlib
 import json
 import lzma
 import os
+import re
 import shutil
 import subprocess
 import sys
@@ -101,6 +102,15 @@ def test_subsets_are_cut_and_the_downloads_removed(server: FileServer, tmp_path:
     }
 
 
+def test_two_subsets_of_a_file_download_it_once(server: FileServer, tmp_path: Path) -> None:
+    datasets = [server.dataset(f"{stop}.xz", ["list.json"], partial(cut_list, "list.json", stop)) for stop in (1, 2)]
+
+    code = fetch_missing(datasets, tmp_path)
+
+    assert (code, sorted(read_files(tmp_path))) == (0, ["1.xz", "2.xz"])
+    assert server.requests == [("list.json", None), ("list.json", "bytes=36-")]
+
+
 def test_a_second_run_downloads_nothing(server: FileServer, scripts: Dataset, tmp_path: Path) -> None:
     fetch_missing([scripts], tmp_path)
     server.requests.clear()
@@ -163,10 +173,9 @@ def test_a_source_that_fails_does_not_stop_the_others(
 
 
 def test_every_file_that_the_benchmarks_read_is_downloaded() -> None:
-    needed = {
-        f"data/{name}"
-        for name in (*FILES.values(), *MORE_FILES.values(), *PUBLISHED_FILES.values(), AUDIT_FILE, RUNS_FILE)
-    }
+    in_makefile = re.findall(r"\$\(PUBLIC_DATA\)/(\S+)", (PROJECT / "Makefile").read_text())
+    names = (*FILES.values(), *MORE_FILES.values(), *PUBLISHED_FILES.values(), AUDIT_FILE, RUNS_FILE, *in_makefile)
+    needed = {f"data/{name}" for name in names}
 
     assert {dataset.target for dataset in DATASETS} == {*needed, "raft-testdata"}
 
