@@ -76,8 +76,7 @@ class ChatClients:
         wrong: Counter[str] = Counter()
         async with HttpConnection.connect(port) as connection:
             for chat, ids in self.acknowledged.items():
-                listed = await connection.send(build_request("GET", f"/sessions/{chat}/messages?limit=200"))
-                stored = Counter(each["id"] for each in msgspec.json.decode(listed.body).get("messages", ()))
+                stored = Counter(await _list_message_ids(connection, chat))
                 wrong["lost"] += (Counter(ids) - stored).total()
                 wrong["doubled or unacknowledged"] += (stored - Counter(ids)).total()
         return +wrong
@@ -124,7 +123,10 @@ class ChatClients:
         idle = self._idle_connections[url]
         while idle and not idle[0].is_open:
             idle.popleft()
-        connection = idle.popleft() if idle else await HttpConnection.open(int(url.rpartition(":")[2]))
+        try:
+            connection = idle.popleft() if idle else await HttpConnection.open(int(url.rpartition(":")[2]))
+        except ConnectionError:  # a node resets connections beyond its limit
+            return None
         try:
             async with asyncio.timeout(timeout_s):
                 response = await connection.send(request)
@@ -133,6 +135,17 @@ class ChatClients:
             return None
         idle.append(connection)
         return response
+
+
+async def _list_message_ids(connection: HttpConnection, chat: str) -> list[str]:
+    ids, cursor = [], ""
+    while True:
+        response = await connection.send(build_request("GET", f"/sessions/{chat}/messages?limit=200{cursor}"))
+        page = msgspec.json.decode(response.body)
+        ids += [each["id"] for each in page.get("messages", ())]
+        if not page.get("next_cursor"):
+            return ids
+        cursor = f"&cursor={page['next_cursor']}"
 
 
 _ANY_REQUEST = httpx2.Request("POST", "http://127.0.0.1")
