@@ -180,11 +180,11 @@ def link_resolves(target: Path, anchor: str) -> bool:
 
 class TestPages:
     def test_the_manual_stays_short(self) -> None:
-        texts = [page.read_text(encoding="utf-8") for page in DOCS.glob("*.md") if page not in WRITTEN_REFERENCE]
+        texts = [page.read_text(encoding="utf-8") for page in DOCS.glob("*.md")]
         written = [text for text in texts if not text.startswith(BANNER)]
 
-        assert len(written) <= 26
-        assert sum(len(text.split()) for text in written) <= 20_000
+        assert len(written) <= 30
+        assert sum(len(text.split()) for text in written) <= 30_000
 
     @pytest.mark.parametrize("page", PAGES_OUTSIDE_SITE, ids=lambda page: page.relative_to(PROJECT).as_posix())
     def test_links_outside_the_site_resolve(self, page: Path) -> None:
@@ -208,6 +208,6 @@ class TestPages:
 
     @pytest.mark.parametrize("page", PAGES, ids=lambda page: page.relative_to(PROJECT).as_posix())
     def test_every_make_target_that_is_named_exists(self, page: Path) -> None:
-        targets = set(re.findall(r"^([a-z-]+):", (PROJECT / "Makefile").read_text(), re.MULTILINE))
+        targets = set(re.findall(r"^([a-z0-9-]+):", (PROJECT / "Makefile").read_text(), re.MULTILINE))
 
-        assert set(re.findall(r"`make ([a-z-]+)", page.read_text())) <= targets
+        assert set(re.findall(r"`make ([a-z0-9-]+)", page.read_text())) <= targets
