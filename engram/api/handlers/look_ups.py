@@ -16,6 +16,7 @@ from engram.api.query_params import AsOfQuery
 from engram.api.request_context import QueryContext
 from engram.api.route import READ_PROBLEMS, Route
 from engram.api.schemas.context import OtherAgentIds, SharedUsers
+from engram.api.schemas.resources import INDEX_MAX
 from engram.errors import InvalidError
 from engram.limits import check_id
 from engram.recall.context.request import ContextOwner, ContextRequest, FilesMode, PrivateMode, RecallMode
@@ -62,7 +63,12 @@ class LookUpBody(Struct, kw_only=True, forbid_unknown_fields=True):
     ) = None
     limit: (
         Annotated[
-            int, Meta(ge=0, description="The most matches and guesses. Each comes with the messages that it needs.")
+            int,
+            Meta(
+                ge=0,
+                le=INDEX_MAX,
+                description="The most matches and guesses. Each comes with the messages that it needs.",
+            ),
         ]
         | None
     ) = None
