@@ -1,0 +1,30 @@
+"""Reads `reply_to`, the id of the message that a message answers. Pure.
+
+It is stored with the other fields of the message as it was sent, where every release has kept it. So it needs no event of
+its own, and exports, imports and older members of a cluster carry it unchanged.
+"""
+
+from typing import Final
+
+import msgspec
+
+LINK_FIELD: Final = "reply_to"
+LINK_MARKER: Final = f'"{LINK_FIELD}"'
+"""Part of the JSON of every message that has one."""
+
+
+class _Linked(msgspec.Struct):
+    reply_to: str | None = None
+
+
+_decoder: Final = msgspec.json.Decoder(_Linked)
+
+
+def read_link(original: str | None) -> str | None:
+    """Return the `reply_to` of a message's stored JSON. A value that is no string links to nothing."""
+    if original is None or LINK_MARKER not in original:
+        return None
+    try:
+        return _decoder.decode(original).reply_to or None
+    except msgspec.ValidationError:
+        return None
