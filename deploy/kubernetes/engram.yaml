@@ -11,7 +11,7 @@ metadata:
   labels:
     app.kubernetes.io/name: engram
     app.kubernetes.io/instance: engram
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
     app.kubernetes.io/managed-by: kubectl
 spec:
   schedule: "17 3 * * *"
@@ -39,7 +39,7 @@ spec:
             seccompProfile: {type: RuntimeDefault}
           containers:
             - name: backup
-              image: engram:0.7.0
+              image: engram:0.8.0
               imagePullPolicy: IfNotPresent
               # Old copies go only after a new one was made and checked.
               command:
@@ -68,7 +68,7 @@ metadata:
   labels:
     app.kubernetes.io/name: engram
     app.kubernetes.io/instance: engram
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
     app.kubernetes.io/managed-by: kubectl
   annotations:
     helm.sh/resource-policy: keep
@@ -85,7 +85,7 @@ metadata:
   labels:
     app.kubernetes.io/name: engram
     app.kubernetes.io/instance: engram
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
     app.kubernetes.io/managed-by: kubectl
   annotations:
     helm.sh/hook: post-install
@@ -111,7 +111,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       containers:
         - name: init
-          image: engram:0.7.0
+          image: engram:0.8.0
           imagePullPolicy: IfNotPresent
           command: [engram, cluster, init, --url, "http://engram-0.engram-nodes.engram.svc.cluster.local:3000"]
           securityContext:
@@ -127,7 +127,7 @@ metadata:
   labels:
     app.kubernetes.io/name: engram
     app.kubernetes.io/instance: engram
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
     app.kubernetes.io/managed-by: kubectl
 spec:
   serviceName: engram-nodes
@@ -144,7 +144,7 @@ spec:
       labels:
         app.kubernetes.io/name: engram
         app.kubernetes.io/instance: engram
-        app.kubernetes.io/version: "0.7.0"
+        app.kubernetes.io/version: "0.8.0"
         app.kubernetes.io/managed-by: kubectl
       annotations:
         prometheus.io/scrape: "true"
@@ -171,7 +171,7 @@ spec:
               app.kubernetes.io/instance: engram
       containers:
         - name: engram
-          image: engram:0.7.0
+          image: engram:0.8.0
           imagePullPolicy: IfNotPresent
           # Pod 0 is node 1, and so on.
           command: [bash, -c, 'NODE_ID=$((${POD_NAME##*-} + 1)) exec engram serve']
@@ -237,7 +237,7 @@ metadata:
   labels:
     app.kubernetes.io/name: engram
     app.kubernetes.io/instance: engram
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
     app.kubernetes.io/managed-by: kubectl
 spec:
   maxUnavailable: 1
@@ -255,7 +255,7 @@ metadata:
   labels:
     app.kubernetes.io/name: engram
     app.kubernetes.io/instance: engram
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
     app.kubernetes.io/managed-by: kubectl
     app.kubernetes.io/component: clients
 spec:
@@ -274,7 +274,7 @@ metadata:
   labels:
     app.kubernetes.io/name: engram
     app.kubernetes.io/instance: engram
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
     app.kubernetes.io/managed-by: kubectl
 spec:
   clusterIP: None
@@ -295,7 +295,7 @@ metadata:
   labels:
     app.kubernetes.io/name: engram
     app.kubernetes.io/instance: engram
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
     app.kubernetes.io/managed-by: kubectl
 spec:
   podSelector:

@@ -21,6 +21,7 @@ RELEASES: Final = (
     "061af672",
     "0c7c1c51",
     "045f52c4",
+    "5c627735",
 )
 """Their commits, the oldest first."""
 

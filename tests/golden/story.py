@@ -109,6 +109,21 @@ PRICES: Final = (
     "<table><tr><th>Seats</th><th>Currency</th><th>Price</th></tr><tr><td>2</td><td>€</td><td>90</td></tr></table>"
 )
 
+TEAM_CHAT: Final[Sequence[Json]] = (
+    {"id": "a1", "role": "user", "name": "Ann", "content": "I am pregnant. How do I plan my leave?", "private": True},
+    {"id": "a2", "role": "user", "name": "Bob", "content": "Anyone for lunch?"},
+    {"id": "a3", "role": "assistant", "content": "Ann, since you are pregnant, plan your leave from June."},
+    {"id": "b1", "role": "user", "name": "Dan", "content": "When is the launch?"},
+    {"id": "b2", "role": "assistant", "content": "The launch is on 12 May."},
+    {"id": "c1", "role": "user", "name": "Cleo", "content": "Off the record, I will resign in autumn."},
+    {"id": "c2", "role": "user", "name": "Bob", "content": "The printer is out of paper."},
+    {"id": "c3", "role": "assistant", "content": "Cleo, before you resign, check your notice period."},
+    {"id": "d1", "role": "user", "name": "Dan", "content": "Where is the demo?"},
+    {"id": "d2", "role": "assistant", "content": "The demo is in room Saturn.", "reply_to": "d1"},
+    {"id": "d3", "role": "user", "name": "Bob", "content": "I will bring the projector.", "reply_to": {"id": "d2", "thread": 7}},
+)  # fmt: skip
+"""A team's chat, in which Bob writes between a private message and its reply. To 0.7.0, `reply_to` was a field like any other."""
+
 READS: Final = (
     "/sessions",
     "/sessions/trip",
@@ -577,6 +592,23 @@ async def write_recall_model_files(folder: Path, target: Path, release: int) -> 
     pack(folder / "data", target / "recall_model.tar.xz")
 
 
+async def write_team_files(folder: Path, target: Path) -> None:
+    """Write the files of a node with `TEAM_CHAT`, and a summary of its first three messages.
+
+    No response is recorded: 0.7.0 showed the replies to private messages to the whole team, which later versions must not repeat.
+    """
+
+    async def write_chat(client: StoryClient) -> None:
+        path = "/sessions/apollo-channel/messages"
+        for message in TEAM_CHAT:
+            await client("POST", path, {"messages": [message], "session": {"user_id": "apollo"}})
+            if message["id"] == "b2":
+                await summarize(client, "apollo-channel")
+
+    await run_on_node(folder, SHORT, write_chat)
+    pack(folder / "data", target / "team.tar.xz")
+
+
 async def try_form_cluster(http: aiohttp.ClientSession) -> bool:
     """Ask a node to form a cluster; return whether it did."""
     try:
@@ -597,6 +629,8 @@ async def main(target: Path, release: int) -> None:
             await write_recall_files(Path(scratch) / "recall", target, release)
         if release > 5:
             await write_recall_model_files(Path(scratch) / "recall_model", target, release)
+        if release == 9:
+            await write_team_files(Path(scratch) / "team", target)
 
 
 if __name__ == "__main__":

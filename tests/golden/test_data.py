@@ -13,7 +13,7 @@ import pytest
 from tests.cli.conftest import Run
 from tests.cli.data_folder import DataFolder
 from tests.golden.releases import KEEP_VERSIONS, RELEASES, Stored, list_releases_since
-from tests.golden.story import KEYED_ERASURES, SEARCHES, StoryClient
+from tests.golden.story import KEYED_ERASURES, SEARCHES, TEAM_CHAT, StoryClient
 from tests.server_process import ServerProcess, find_free_port
 
 pytestmark = pytest.mark.node
@@ -167,6 +167,16 @@ async def test_what_the_release_kept_private_comes_back_only_when_asked_for(comm
     assert "spare key" not in unrelated["context"]
     assert "savings" not in unrelated["context"]
     assert "blue flowerpot" in asked["context"]
+
+
+async def test_the_released_chat_of_a_team_keeps_each_reply_to_as_it_was_sent(tmp_path: Path) -> None:
+    Stored("5c627735").unpack("team.tar.xz", tmp_path)
+    with ServerProcess(tmp_path, find_free_port(), {"SUMMARIZER": "off", **KEEP_VERSIONS}) as server:
+        async with aiohttp.ClientSession(server.url) as http:
+            listed = await StoryClient(http)("GET", "/sessions/apollo-channel/messages")
+
+    links = {each["id"]: each.get("original", {}).get("reply_to") for each in listed["messages"]}
+    assert links == {each["id"]: each.get("reply_to") for each in TEAM_CHAT}
 
 
 def read_recall_vectors(data: Path) -> list[tuple[str, bytes]]:

@@ -154,6 +154,16 @@ SNIPPETS: Final = (
         CONNECT + "_ = engram.user('ann').add('[health] I cannot climb stairs')\n",
     ),
     Snippets("045f52c4", "docs/recall.md", [0], ["My sister is allergic to peanuts.", "it's cashews."]),
+    Snippets("5c627735", "client/README.md", [0], ["My sister Ana is allergic to nuts.", "What can I cook for her?"]),
+    Snippets("5c627735", "docs/client.md", [0, 1], ["My sister Ana is allergic to nuts.", "erased=1"]),
+    Snippets("5c627735", "docs/chat.md", [0, 1, 2, 3, 4], ["#2 has INV-1", "ann-chat-7", "['Which of my orders were late?']"]),
+    Snippets("5c627735", "docs/users.md", [0, 1, 2, 3], ["True\n", "Oslo", "True\n", "False\n"]),
+    Snippets("5c627735", "docs/privacy.md", [0, 1, 2, 3, 4], ["False\n", "True\n", "Deploy with DB_PASSWORD=[", "\n2\n"]),
+    Snippets(
+        "5c627735", "docs/learning.md", [0, 1], ["I use a wheelchair.", "The user uses an electric wheelchair."],
+        CONNECT + "_ = engram.user('ann').add('[health] I cannot climb stairs')\n",
+    ),
+    Snippets("5c627735", "docs/recall.md", [0], ["My sister is allergic to peanuts.", "it's cashews."]),
 )  # fmt: skip
 
 
@@ -213,7 +223,7 @@ def test_the_walk_with_curl_prints_what_the_release_says(
 
     count = walk(server.port, check_out(commit) / page)
 
-    if commit == "045f52c4":  # its page is shorter
+    if commit in list_releases_since("045f52c4"):  # their page is shorter
         assert count == 5
     else:
         assert count > 5
@@ -263,8 +273,8 @@ def test_a_whole_program_prints_what_its_page_shows(
     output = mask_variable_parts(output)
     if commit not in list_releases_since("045f52c4"):  # their prompts had no time of day
         output = output.replace("[Time now: … UTC]\n\n", "")
-    output = output.replace(BLOCK_GUESSES_NOTICE, GUESSES_NOTICE)  # the words for the model have changed since
-    output = output.replace(*LOOK_UP_RESULTS)
+    if commit not in list_releases_since("5c627735"):  # the words for the model have changed since
+        output = output.replace(BLOCK_GUESSES_NOTICE, GUESSES_NOTICE).replace(*LOOK_UP_RESULTS)
     assert split_off_blocks(output) == split_off_blocks(mask_variable_parts(shown))
 
 

@@ -85,7 +85,7 @@ async def test_contexts_and_searches_are_those_of_the_release(commit: str, tmp_p
                     # The call now has a share in every score.
                     await http.delete("/sessions/home-table/messages/m1", headers={"X-API-Key": keys["forget"]})
                 request = Request(*read["request"])
-                if read["name"] == UTC_READ:
+                if read["name"] == UTC_READ and commit not in list_releases_since("5c627735"):
                     assert "[2025-04-21] user: The party" in (await send_read(http, request, keys))["context"]
                     request = request._replace(path=f"{request.path}&time_zone=UTC")
                 response = await send_read(http, request, keys)
