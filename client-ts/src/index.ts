@@ -14,7 +14,7 @@
 export type { AsOf, CallOptions, OwnerIds, Time } from "./call.ts";
 export { Engram, type EngramOptions } from "./client.ts";
 export { Documents, type DocumentSearchOptions, type Operation, type PutOptions } from "./documents.ts";
-export type { Drafted, Role } from "./message_batches.ts";
+export type { Drafted, MessageReference, Role } from "./message_batches.ts";
 export * from "./errors.ts";
 export { Events } from "./events.ts";
 export type { PinOptions } from "./facts.ts";

@@ -18,6 +18,16 @@ export type Drafted =
   | { readonly role: string }
   | { readonly type: string };
 
+/** A message's id, or what `add`, `messages` or `search` returned for it. */
+export type MessageReference = string | { readonly id: string; readonly index: number };
+
+/** What a call gives to each of its messages. */
+export interface SharedFields {
+  private?: boolean;
+  /** A message's own link takes precedence. */
+  reply_to?: MessageReference | null;
+}
+
 /** A message as it is sent. */
 export interface PreparedMessage {
   id: string;
@@ -30,7 +40,7 @@ export interface PreparedMessage {
 const encoder = new TextEncoder();
 
 /** Encode a message as JSON, generating an id if it has none. */
-function prepareMessage(message: Drafted, markAsPrivate?: boolean): PreparedMessage {
+function prepareMessage(message: Drafted, shared: SharedFields): PreparedMessage {
   if (typeof message !== "object" || message === null || (Array.isArray(message) && message.length !== 2)) {
     throw new InvalidError(`a message is ${formatValue(message)}; it takes [role, content], or an object`);
   }
@@ -38,26 +48,33 @@ function prepareMessage(message: Drafted, markAsPrivate?: boolean): PreparedMess
   const callerId = (fields as { id?: string | null }).id;
   const id = callerId ?? newId();
   // `false` is left out, since an older node would store it as a field of the message.
-  const mark = markAsPrivate || (fields as { private?: unknown }).private || undefined;
+  const mark = shared.private || (fields as SharedFields).private || undefined;
+  const link = (fields as SharedFields).reply_to ?? shared.reply_to ?? undefined;
   return {
     id,
     hasGeneratedId: callerId === undefined || callerId === null,
     isPrivate: mark !== undefined,
-    json: JSON.stringify({ ...fields, id, private: mark }),
+    json: JSON.stringify({ ...fields, id, private: mark, reply_to: isReturnedMessage(link) ? link.id : link }),
   };
+}
+
+/** Return whether a link is a whole result of a call. A node would keep that object, and link nothing. */
+function isReturnedMessage(link: unknown): link is { id: string } {
+  const { id, index } = Object(link);
+  return typeof id === "string" && typeof index === "number";
 }
 
 /** Yield the messages in order, in batches that fit into one request; an oversized message gets its own batch. */
 export function* batchMessages(
   messages: Iterable<Drafted>,
-  markAsPrivate?: boolean,
+  shared: SharedFields = {},
 ): Generator<PreparedMessage[], void, undefined> {
   if (typeof messages === "string" || typeof messages?.[Symbol.iterator] !== "function") {
     throw new InvalidError(`messages is ${formatValue(messages)}; it takes a list of them: addAll([...])`);
   }
   let batch: PreparedMessage[] = [];
   let size = 0;
-  for (const prepared of [...messages].map((message) => prepareMessage(message, markAsPrivate))) {
+  for (const prepared of [...messages].map((message) => prepareMessage(message, shared))) {
     const length = encoder.encode(prepared.json).length;
     if (batch.length === BATCH_MESSAGES_MAX || (batch.length && size + length > BATCH_BYTES_MAX)) {
       yield batch;

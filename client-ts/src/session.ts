@@ -23,7 +23,7 @@ import {
   type Time,
   truncateQuery,
 } from "./call.ts";
-import { batchMessages, type Drafted, type PreparedMessage, type Role } from "./message_batches.ts";
+import { batchMessages, type Drafted, type MessageReference, type PreparedMessage, type Role } from "./message_batches.ts";
 import { ConflictError, EngramError, InvalidError } from "./errors.ts";
 import { PIN_OPTIONS, pinFact, type PinOptions, unpinFact } from "./facts.ts";
 import type { Transport } from "./transport.ts";
@@ -81,7 +81,15 @@ export interface AddOptions extends CallOptions {
    * standing instruction. If a node cannot honour that, the call throws a `ConflictError` with the code `nodes_too_old`.
    */
   private?: boolean;
+  /**
+   * The earlier message of this session that is answered: its id, or what `add`, `messages` or `search` returned. An unknown id is
+   * kept, and links to nothing. `addAll` links each message that has no such field of its own, such as a model's calls, their results
+   * and its answer.
+   */
+  reply_to?: MessageReference | null;
 }
+
+export const ADD_OPTIONS: readonly string[] = ["private", "reply_to", ...CALL_OPTIONS];
 
 /** What a message can have besides its text. */
 export interface MessageOptions extends AddOptions {
@@ -104,11 +112,10 @@ const MESSAGE_OPTIONS = [
   "at",
   "metadata",
   "data",
-  "private",
   "timestamp",
   "tool_calls",
   "tool_call_id",
-  ...CALL_OPTIONS,
+  ...ADD_OPTIONS,
 ];
 
 export interface RewindOptions extends CallOptions {
@@ -178,11 +185,13 @@ export class Session {
         `session.add has no option "${owner[0]}"; the session takes it: engram.session(id, { ${owner[1]} })`,
       );
     }
-    const fields = unknown.filter((name) => !findNearestName(name, MESSAGE_OPTIONS));
+    // Programs from before `reply_to` may keep a field of their own, such as `replyTo` or `in_reply_to`.
+    const fields = unknown.filter((name) => [undefined, "reply_to"].includes(findNearestName(name, MESSAGE_OPTIONS)));
     const checked = checkOptions("session.add", options, MESSAGE_OPTIONS, fields);
     for (const name of fields) {
+      const advice = findNearestName(name, ["reply_to"]) ? '. To link a reply, use "reply_to"' : "";
       this.#transport.warnOnce(
-        `session.add has no option ${formatValue(name)}; it is stored in the message's \`original\` and has no effect`,
+        `session.add has no option ${formatValue(name)}; it is stored in the message's \`original\` and has no effect${advice}`,
       );
     }
     return checked;
@@ -193,9 +202,9 @@ export class Session {
    * ids if you may have to add the same again.
    */
   async addAll(messages: Iterable<Drafted>, options: AddOptions = {}): Promise<wire.Written[]> {
-    const { private: markAsPrivate, ...others } = checkOptions("session.addAll", options, ["private", ...CALL_OPTIONS]);
+    const { private: markAsPrivate, reply_to, ...others } = checkOptions("session.addAll", options, ADD_OPTIONS);
     const written: wire.Written[] = [];
-    for (const batch of batchMessages(messages, markAsPrivate)) {
+    for (const batch of batchMessages(messages, { private: markAsPrivate, reply_to })) {
       try {
         written.push(...await this.#addBatch(batch, others));
       } catch (error) {

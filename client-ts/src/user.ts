@@ -41,7 +41,7 @@ import {
   type ToolPrompt,
   type ToolPromptOptions,
 } from "./search_context.ts";
-import { type AddOptions, type MessageOptions, REWIND_OPTIONS, type RewindOptions, Session } from "./session.ts";
+import { ADD_OPTIONS, type AddOptions, type MessageOptions, REWIND_OPTIONS, type RewindOptions, Session } from "./session.ts";
 import type * as wire from "./wire.ts";
 
 /** The idle timeout of an export. */
@@ -119,7 +119,7 @@ export class User {
 
   /** Add messages to the user's default session, or to that of `agent_id`, in order. They are given as for a session's `addAll`. */
   async addAll(messages: Iterable<Drafted>, options: AddOptions & AgentOption = {}): Promise<wire.Written[]> {
-    const { agent_id, ...others } = checkOptions("user.addAll", options, ["agent_id", "private", ...CALL_OPTIONS]);
+    const { agent_id, ...others } = checkOptions("user.addAll", options, ["agent_id", ...ADD_OPTIONS]);
     return await this.session(undefined, { agent_id }).addAll(messages, others);
   }
 

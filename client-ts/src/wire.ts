@@ -363,6 +363,11 @@ export interface NewMessage {
    * summary or standing instruction.
    */
   private?: boolean | null;
+  /**
+   * The id of the earlier message of this session that it answers; never sent to a model. It fails no write: an
+   * unknown id, or a value that is no string, is kept and links to nothing.
+   */
+  reply_to?: unknown;
 }
 
 /**
@@ -408,6 +413,11 @@ export interface ChatMessage {
    * summary or standing instruction.
    */
   private?: boolean | null;
+  /**
+   * The id of the earlier message of this session that it answers; never sent to a model. It fails no write: an
+   * unknown id, or a value that is no string, is kept and links to nothing.
+   */
+  reply_to?: unknown;
   /** The tools that the assistant calls. */
   tool_calls?: Array<Record<string, unknown>> | null;
   /** The call that this message is the result of. */
@@ -465,6 +475,8 @@ export interface MessageView {
   original?: unknown;
   /** The app marked it as private. */
   private?: boolean;
+  /** The id of the message that it answers, which may be unknown or erased. */
+  reply_to?: string | null;
 }
 
 /** A page of messages. */
@@ -1493,6 +1505,8 @@ export interface HitView {
   private?: boolean;
   /** For a tool's result: the call that it answers, without secrets. */
   call?: string | null;
+  /** The `name` of the message: its speaker, or a tool. */
+  name?: string | null;
 }
 
 /** Where a hit comes from. A field that does not apply is left out. */

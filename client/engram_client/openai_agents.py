@@ -157,6 +157,8 @@ def _message_to_item(message: MessageView) -> Mapping[str, Any] | None:
             return {key: item[key] for key in ("type", "id", "encrypted_content") if key in item}
         plain = {"role": message.role, "content": message.content}
         return plain if message.role in ROLES and message.content else None
+    item = {**fields, **message.data["aside"]}
+    item.pop("reply_to", None)  # it is for engram, and the API refuses unknown fields
     if message.data.get("has_no_role"):
-        fields = {key: value for key, value in fields.items() if key != "role"}
-    return {**fields, **message.data["aside"]}
+        item.pop("role", None)
+    return item

@@ -405,6 +405,9 @@ class NewMessage(Result, frozen=True, kw_only=True, omit_defaults=True):
     private: bool | None = None
     """True: the message and its reply are recalled only when they are clearly asked for, and feed no note, statement,
     summary or standing instruction."""
+    reply_to: Any = None
+    """The id of the earlier message of this session that it answers; never sent to a model. It fails no write: an
+    unknown id, or a value that is no string, is kept and links to nothing."""
 
 
 class SessionIfNew(Result, frozen=True, kw_only=True, omit_defaults=True):
@@ -448,6 +451,9 @@ class ChatMessage(Result, frozen=True, kw_only=True, omit_defaults=True):
     private: bool | None = None
     """True: the message and its reply are recalled only when they are clearly asked for, and feed no note, statement,
     summary or standing instruction."""
+    reply_to: Any = None
+    """The id of the earlier message of this session that it answers; never sent to a model. It fails no write: an
+    unknown id, or a value that is no string, is kept and links to nothing."""
     tool_calls: list[dict[str, Any]] | None = None
     """The tools that the assistant calls."""
     tool_call_id: str | None = None
@@ -507,6 +513,8 @@ class MessageView(Result, frozen=True, kw_only=True, omit_defaults=True):
     `timestamp`, `metadata`, `data` and `private`."""
     private: bool = False
     """The app marked it as private."""
+    reply_to: str | None = None
+    """The id of the message that it answers, which may be unknown or erased."""
 
 
 class MessageList(Result, frozen=True, kw_only=True, omit_defaults=True):
@@ -1469,6 +1477,8 @@ class HitView(Result, frozen=True, kw_only=True, omit_defaults=True):
     """The app marked the message as private."""
     call: str | None = None
     """For a tool's result: the call that it answers, without secrets."""
+    name: str | None = None
+    """The `name` of the message: its speaker, or a tool."""
 
     def __str__(self) -> str:
         return display.message_as_text(self)

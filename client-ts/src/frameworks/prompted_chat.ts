@@ -85,8 +85,9 @@ export class PromptedChat {
     for await (const stored of this.#iterateNewestFirst()) {
       if (stored.role !== "user" || (fromStoredMessage(stored).data?.source_id ?? stored.id) !== id) continue;
       const data = { ...question.data, request: digestRequest(this.#messages, this.#system) };
-      const { metadata, private: isPrivate } = stored;
-      return void await this.#session.rewind(stored, { replacement: [{ ...question, data, metadata, private: isPrivate }] });
+      const { name, metadata, private: isPrivate, reply_to } = stored;
+      const replacement = { ...question, data, name, metadata, private: isPrivate, reply_to };
+      return void await this.#session.rewind(stored, { replacement: [replacement] });
     }
   }
 

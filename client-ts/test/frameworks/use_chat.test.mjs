@@ -108,6 +108,15 @@ test("a chat that was stored by other means can be edited, and a private questio
   assert.equal((await app.chat.latest(2))[0].private, true);
 });
 
+test("an edited question keeps its speaker and its link", async () => {
+  const app = openApp(["Get well."]);
+  await app.chat.add("I am il.", { name: "Ann", reply_to: "earlier" });
+  await app.reload();
+  await app.send("I am ill.", { messageId: app.browser.messages[0].id });
+  const [{ content, name, reply_to }] = await app.chat.latest(2);
+  assert.deepEqual([content, name, reply_to], ["I am ill.", "Ann", "earlier"]);
+});
+
 test("a tab with an older or empty copy of the chat erases nothing, also if its ids repeat", async () => {
   const app = openApp(["One.", "Two.", "Three.", "Four."]);
   await app.send("A?");

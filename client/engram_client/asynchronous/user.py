@@ -30,7 +30,7 @@ from engram_client.http.call import (
 )
 from engram_client.http.responses import read_fact_id, was_deleted
 from engram_client.identifiers import default_session_id, new_id
-from engram_client.message_batches import MessageInput
+from engram_client.message_batches import MessageInput, MessageReference
 from engram_client.owner_queries import (
     FilesMode,
     MemoryKind,
@@ -150,18 +150,32 @@ class AsyncUser:
         metadata: Mapping[str, Any] | None = None,
         data: Any = None,
         private: bool = False,
+        reply_to: MessageReference | None = None,
         agent_id: str | None = None,
     ) -> Written:
         """Add a message to the user's default session, or to that of `agent_id`. The other arguments are those of a session's `add`."""
         return await self.session(agent_id=agent_id).add(
-            content, role=role, id=id, name=name, at=at, metadata=metadata, data=data, private=private
+            content,
+            role=role,
+            id=id,
+            name=name,
+            at=at,
+            metadata=metadata,
+            data=data,
+            private=private,
+            reply_to=reply_to,
         )
 
     async def add_all(
-        self, messages: Iterable[MessageInput], *, private: bool = False, agent_id: str | None = None
+        self,
+        messages: Iterable[MessageInput],
+        *,
+        private: bool = False,
+        reply_to: MessageReference | None = None,
+        agent_id: str | None = None,
     ) -> list[Written]:
         """Add messages to the user's default session, or to that of `agent_id`, in order. They are given as for a session's `add_all`."""
-        return await self.session(agent_id=agent_id).add_all(messages, private=private)
+        return await self.session(agent_id=agent_id).add_all(messages, private=private, reply_to=reply_to)
 
     async def add_file(self, file: FileSource, *, name: str | None = None) -> FileStored:
         """Store a file, so that the user's contexts have its relevant passages. Arguments and errors are those of `user.files.add`."""

@@ -19,8 +19,10 @@ REMOVED: Final = "[private]"
 
 _NAMED_CHARACTERS_MAX: Final = 400
 
-_OPAQUE_FIELDS: Final = frozenset({"id", "session_id", "user_id", "agent_id", "refs", "signature", "encrypted_content"})
-"""Ids must match those in paths, and a model's API refuses its signatures if they are changed."""
+_OPAQUE_FIELDS: Final = frozenset(
+    {"id", "reply_to", "session_id", "user_id", "agent_id", "refs", "signature", "encrypted_content"}
+)
+"""Ids must match those in paths and links, and a model's API refuses its signatures if they are changed."""
 
 _ENCODINGS_BY_MARK: Final = {
     codecs.BOM_UTF32_LE: "utf-32", codecs.BOM_UTF32_BE: "utf-32", codecs.BOM_UTF16_LE: "utf-16", codecs.BOM_UTF16_BE: "utf-16",

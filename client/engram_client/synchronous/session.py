@@ -30,7 +30,7 @@ from engram_client.http.call import (
 )
 from engram_client.http.responses import read_fact_id, was_deleted
 from engram_client.identifiers import DefaultSessionId, new_id
-from engram_client.message_batches import MessageInput, PreparedMessage, batch_messages
+from engram_client.message_batches import MessageInput, MessageReference, PreparedMessage, batch_messages
 from engram_client.owner_queries import (
     FilesMode,
     MemoryKind,
@@ -137,12 +137,14 @@ class Session:
         metadata: Mapping[str, Any] | None = None,
         data: Any = None,
         private: bool = False,
+        reply_to: MessageReference | None = None,
     ) -> Written:
         """Add a message. It is durable, and is found by searches, when this returns.
 
         `at` is when it was said, else now. `data` is any JSON up to 256 KiB: returned as it is, but neither searched nor counted
         as tokens. A `private` message and its reply are recalled only when they are clearly asked for, and feed no note,
-        statement, summary or standing instruction.
+        statement, summary or standing instruction. `reply_to` is the earlier message of this session that it answers: its
+        id, or what `add`, `messages` or `search` returned. An unknown id is kept, and links to nothing.
 
         Raises:
             ConflictError: `id` is taken by another message, or the session belongs to someone else. With the code
@@ -157,19 +159,22 @@ class Session:
             metadata=dict(metadata) if isinstance(metadata, Mapping) else metadata,
             data=data,
         )
-        return (self.add_all([message], private=private))[0]
+        return (self.add_all([message], private=private, reply_to=reply_to))[0]
 
-    def add_all(self, messages: Iterable[MessageInput], *, private: bool = False) -> list[Written]:
+    def add_all(
+        self, messages: Iterable[MessageInput], *, private: bool = False, reply_to: MessageReference | None = None
+    ) -> list[Written]:
         """Add messages, in order: each a `NewMessage`, a role and a text, or a message of a chat API as it is.
 
         Up to 500 of them (and 3 MiB) are added together, all or none; more are cut into such parts. Give them ids if you may
         have to add the same again. `private` marks all of them, as in `add`; to mark one, give it that field.
+        `reply_to` links each that has no such field of its own, such as a model's calls, their results and its answer.
 
         Raises:
             ConflictError: An id is taken by another message, or the session belongs to someone else.
         """
         written: list[Written] = []
-        for batch in batch_messages(messages, private=private):
+        for batch in batch_messages(messages, private=private, reply_to=reply_to):
             try:
                 written += self._add_batch(batch)
             except EngramError as error:
@@ -288,7 +293,7 @@ class Session:
         """Erase all messages after `to`, to regenerate an answer. With `replacement`, to edit: `to` is erased too, and these are added.
 
         All of it happens, or nothing. The replacement is given as for `add_all`. An erased id cannot be used again.
-        The replacement of a private message is private only if it has that field, too.
+        The replacement of a private message is private only if it has that field, too; so it is with `name` and `reply_to`.
 
         Raises:
             NotFoundError: There is no such message.

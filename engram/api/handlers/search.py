@@ -275,6 +275,7 @@ def _view_hit(hit: SearchHit) -> HitView:
     view.times, view.explain = hit.repeat_count, hit.explained
     view.private = message.private
     view.call = hit.call
+    view.name = message.name
     if line is not None:
         source.session_id, source.message_id = line.source_session_id or source.session_id, line.message_id
         view.kind, view.current = line.kind, line.is_current

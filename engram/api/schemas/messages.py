@@ -6,7 +6,7 @@ from typing import Annotated, Any, Literal
 from msgspec import UNSET, Meta, Raw, Struct, UnsetType
 
 from engram.api.http.common_schemas import Id, NextCursor
-from engram.api.schemas.resources import Count, LogIndex, NewMessage, PrivateMark
+from engram.api.schemas.resources import Count, LogIndex, NewMessage, PrivateMark, ReplyLink
 from engram.events import MetadataValue, Role
 from engram.limits import BATCH_MESSAGES_MAX
 from engram.projections.primary.rows import EmbeddingStatus
@@ -27,6 +27,7 @@ class ChatMessage(Struct, kw_only=True):
     tool_calls: Annotated[list[dict[str, Any]] | None, Meta(description="the tools that the assistant calls")] = None
     tool_call_id: Annotated[str, Meta(description="the call that this message is the result of")] | None = None
     private: PrivateMark = None
+    reply_to: ReplyLink = None
 
 
 class MessageDone(Struct, kw_only=True):
@@ -93,6 +94,9 @@ class MessageView(Struct, kw_only=True, omit_defaults=True):
         | UnsetType
     ) = UNSET
     private: Annotated[bool, Meta(description="the app marked it as private")] = False
+    reply_to: (
+        Annotated[str, Meta(description="the id of the message that it answers, which may be unknown or erased")] | None
+    ) = None
 
 
 class MessageList(Struct, kw_only=True):

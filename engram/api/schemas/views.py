@@ -11,6 +11,7 @@ from engram.api.schemas.knowledge import EdgeView, EntityView, Source
 from engram.api.schemas.messages import MessageView
 from engram.api.schemas.resources import Counts, FactView, FoundFact, GivenUp, LastSaid, SessionView, SummaryView, Work
 from engram.api.session_titles import PREVIEW_CHARACTERS_MAX, build_session_title, last_text_message, shorten_text
+from engram.chat_formats.links import read_link
 from engram.chat_formats.render import restore_original
 from engram.knowledge.graph import list_entities, subject_display_name
 from engram.knowledge.statements import SourcedStatement, ValidityPeriod
@@ -69,6 +70,7 @@ def view_message(row: MessageRow) -> MessageView:
         data=UNSET if row.data is None else Raw(row.data),
         original=UNSET if row.original is None else view_original(row.original, row.text),
         private=row.private,
+        reply_to=read_link(row.original),
     )
 
 

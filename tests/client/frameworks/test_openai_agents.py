@@ -71,6 +71,17 @@ async def client(node: ServerProcess) -> AsyncIterator[AsyncEngram]:
         yield client
 
 
+async def test_a_link_is_stored_but_is_no_part_of_an_item(client: AsyncEngram, session_id: str) -> None:
+    session = EngramSession(session_id, client)
+    items: list[Any] = [{"role": "user", "content": "Yes."}, {"role": "assistant", "content": "Booked."}]
+
+    await session.add_items([{**items[0], "reply_to": "q"}])
+    await session.memory.add_all(items[1:], reply_to="q")
+
+    assert await session.get_items() == items
+    assert [each.reply_to for each in await session.memory.latest(2)] == ["q", "q"]
+
+
 async def test_items_of_every_kind_come_back_equal(client: AsyncEngram, session_id: str) -> None:
     session = EngramSession(session_id, client)
 

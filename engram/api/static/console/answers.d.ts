@@ -47,6 +47,7 @@ export interface ChatMessage {
   data?: unknown;
   session?: SessionIfNew | null;
   private?: boolean | null;
+  reply_to?: unknown;
   tool_calls?: Record<string, unknown>[] | null;
   tool_call_id?: string | null;
 }
@@ -636,6 +637,7 @@ export interface HitView {
   explain?: HitExplained | null;
   private?: boolean;
   call?: string | null;
+  name?: string | null;
 }
 
 export interface ImportRefusal {
@@ -935,6 +937,7 @@ export interface MessageView {
   data?: unknown;
   original?: unknown;
   private?: boolean;
+  reply_to?: string | null;
 }
 
 export interface MessagesDone {
@@ -1013,6 +1016,7 @@ export interface NewMessage {
   data?: unknown;
   session?: SessionIfNew | null;
   private?: boolean | null;
+  reply_to?: unknown;
 }
 
 export interface NewMessages {
