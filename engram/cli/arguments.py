@@ -216,7 +216,7 @@ def _add_csv_options(command: argparse.ArgumentParser) -> None:
         default=[],
         metavar=("SPEAKER", "ROLE"),
         help="for CSV and plain messages: import a speaker as user, assistant, system or tool, or skip them; '*' is every unknown speaker; "
-        "may be repeated",
+        "a sender that is no role stays the message's name, and is a user by default; may be repeated",
     )
     command.add_argument(
         "--date-order",

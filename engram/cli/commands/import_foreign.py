@@ -25,12 +25,14 @@ from engram.cli.progress import ProgressReporter
 from engram.errors import ConfigError, CorruptionError, InvalidError, StorageError
 from engram.events import Role
 from engram.import_export.import_choices import CSV_FORMAT, FORMAT_NAMES, ColumnUse, DateOrder
+from engram.import_export.importers import chat_services, telegram
 from engram.import_export.importers.attribution import OwnerOptions
+from engram.import_export.importers.chat_services import ChatServiceError
 from engram.import_export.importers.conversion import ConversionOptions, ExportConverter
 from engram.import_export.importers.csv_messages import CsvOptions, looks_like_chat_log, read_chat_log
 from engram.import_export.importers.formats import detect_format
 from engram.import_export.importers.json_stream import Record, iter_records, looks_like_json, looks_like_json_array
-from engram.import_export.importers.plain_messages import has_speaker
+from engram.import_export.importers.plain_messages import has_speaker, use_authors_as_senders
 from engram.import_export.importers.session_resolver import TargetNode
 from engram.import_export.importers.speakers import SKIP
 from engram.import_export.line_reader import describe_file_type, describe_preamble
@@ -45,6 +47,9 @@ DETECTION_RECORDS_MAX: Final = 20
 
 REASONS_MAX: Final = 20
 """Reasons that are printed one by one; the others are counted together."""
+
+NAMES_MAX: Final = 20
+"""Senders that are printed by name, those with the most messages first; the others are counted together."""
 
 _FORMAT_BYTES: Final = 64
 """An export of engram names its format this early."""
@@ -97,6 +102,14 @@ class _ConvertedChunk(NamedTuple):
     data: bytes
     """Lines of the export that is made."""
     read_bytes: int
+
+
+class _SkippedFile(NamedTuple):
+    """A file in a folder or archive that is not imported."""
+
+    name: str
+    refusal: str = ""
+    """What to do with it, if it is an export of a chat service."""
 
 
 async def run(config: Config, options: ForeignImportOptions, progress: ProgressReporter) -> int:
@@ -198,22 +211,47 @@ def _has_csv_suffix(file: InputFile) -> bool:
 
 
 def _is_foreign_input(first_bytes: bytes) -> bool:
+    try:
+        chat_services.check_first_lines(first_bytes)
+    except ChatServiceError:
+        return True
     if looks_like_json(first_bytes):
         return _is_foreign_json(first_bytes)
     return looks_like_chat_log(first_bytes) or describe_preamble(first_bytes) is not None
 
 
 def _is_foreign_file(file: InputFile, byte_limit: ByteLimit) -> bool:
-    if _is_json(file):
-        return looks_like_json_array(file.first_bytes) or _is_foreign_export(file, byte_limit)
+    try:
+        _check_not_a_chat_service(file)
+        if _is_json(file):
+            return looks_like_json_array(file.first_bytes) or _is_foreign_json_file(file, byte_limit)
+    except ChatServiceError:
+        return True  # the conversion says what to do
     if file.is_named and describe_preamble(file.first_bytes):
         return True  # the conversion names the cause, whatever the options
     return _open_chat_log(file, byte_limit, None) is not None
 
 
+def _check_not_a_chat_service(file: InputFile) -> None:
+    """Raise ChatServiceError for a chat service's export as text or CSV. The title of a chat log may look like one."""
+    if not looks_like_chat_log(file.first_bytes):
+        chat_services.check_first_lines(file.first_bytes)
+
+
 def _is_foreign_export(file: InputFile, byte_limit: ByteLimit) -> bool:
+    """Return whether a file is an export in JSON that can be imported."""
+    try:
+        _check_not_a_chat_service(file)
+        return _is_foreign_json_file(file, byte_limit)
+    except ChatServiceError:
+        return False
+
+
+def _is_foreign_json_file(file: InputFile, byte_limit: ByteLimit) -> bool:
     try:
         return _detect_and_open(file, byte_limit, None) is not None
+    except ChatServiceError:
+        raise
     except CorruptionError:  # the conversion reports it, unless the file is a damaged export of engram
         return _is_foreign_json(file.first_bytes)
 
@@ -287,7 +325,7 @@ def _convert_in_chunks(
 def _convert_files(
     options: ForeignImportOptions, conversion: ExportConverter, byte_limit: ByteLimit, progress: ProgressReporter
 ) -> Iterator[bytes]:
-    skipped_names: list[str] = []
+    skipped: list[_SkippedFile] = []
     has_any = False
     for name in options.files:
         # Beside an export in JSON, a CSV file is an attachment of a chat.
@@ -296,20 +334,39 @@ def _convert_files(
             try:
                 lines = _convert_file(file, options, conversion, byte_limit, progress, reads_csv=reads_csv)
                 if lines is None:
-                    skipped_names.append(file.name)
+                    skipped.append(_SkippedFile(file.name))
                     continue
                 yield from lines
+                has_any = True
             except CorruptionError as error:
-                raise CorruptionError(f"{file.name}: {str(error).removeprefix(f'{file.name}: ')}") from None
-            has_any = True
+                message = f"{file.name}: {str(error).removeprefix(f'{file.name}: ')}"
+                if file.is_named or not isinstance(error, ChatServiceError):
+                    raise CorruptionError(message) from None
+                skipped.append(_SkippedFile(file.name, message))  # it may be an attachment of another export
     if not has_any:
-        raise ConfigError(
-            f"{', '.join(options.files)}: no file in it is an export of {_format_expected_formats(options.kind)}"
-        )
-    if skipped_names:
-        progress.report(
-            f"left out: {format_count(len(skipped_names), 'other file')}, as {', '.join(name.split(': ')[-1] for name in skipped_names[:3])}"
-        )
+        raise _no_export_error(options, skipped)
+    for line in _format_skipped_files(skipped):
+        progress.report(line)
+
+
+def _no_export_error(options: ForeignImportOptions, skipped: Sequence[_SkippedFile]) -> ConfigError:
+    if refusal := _find_refusal(skipped):
+        return ConfigError(refusal)
+    return ConfigError(
+        f"{', '.join(options.files)}: no file in it is an export of {_format_expected_formats(options.kind)}"
+    )
+
+
+def _format_skipped_files(skipped: Sequence[_SkippedFile]) -> Iterator[str]:
+    if skipped:
+        names = ", ".join(file.name.split(": ")[-1] for file in skipped[:3])
+        yield f"left out: {format_count(len(skipped), 'other file')}, as {names}"
+    if refusal := _find_refusal(skipped):
+        yield f"left out: {refusal}"
+
+
+def _find_refusal(skipped: Sequence[_SkippedFile]) -> str:
+    return next((file.refusal for file in skipped if file.refusal), "")
 
 
 def _convert_file(
@@ -322,6 +379,7 @@ def _convert_file(
     reads_csv: bool,
 ) -> Iterator[bytes] | None:
     """Return the lines of the export that a file becomes; None for another file in a folder or archive."""
+    _check_not_a_chat_service(file)
     if reads_csv and (chunks := _open_chat_log(file, byte_limit, options.kind)) is not None:
         conversations = read_chat_log(chunks, file.name, _build_csv_options(options), progress.report)
         return conversion.convert_conversations(CSV_FORMAT, conversations, file.modified_ms, file.name)
@@ -365,7 +423,12 @@ def _build_csv_options(options: ForeignImportOptions) -> CsvOptions:
 def _detect_and_open(
     file: InputFile, byte_limit: ByteLimit, expected_format: str | None
 ) -> tuple[str, Iterator[Record]] | None:
-    """Return the format of a file and its records; None if it is not an export, or not of the expected format."""
+    """Return the format of a file and its records; None if it is not an export, or not of the expected format.
+
+    Raises:
+        ChatServiceError: It is an export of Slack or Discord.
+        CorruptionError: It is damaged.
+    """
     if not _is_json(file):
         return None
     content = iter_records(byte_limit.read_chunks(file))
@@ -375,8 +438,14 @@ def _detect_and_open(
         kind = detect_format(record)
         if kind is not None:
             return (kind, chain(tried, content)) if expected_format in {None, kind} else None
-    is_log = file.is_named and expected_format in {None, "messages"} and any(map(has_speaker, tried))
-    return ("messages", chain(tried, content)) if is_log else None
+    # In a folder or archive, a file without a known role may be any attachment. But Telegram exports a chat as a folder.
+    may_be_log = expected_format in {None, "messages"} and (file.is_named or any(map(telegram.is_chat, tried)))
+    if may_be_log and any(map(has_speaker, tried)):
+        return "messages", chain(tried, content)
+    chat_services.check_records(tried)
+    if may_be_log and any(has_speaker(use_authors_as_senders(record)) for record in tried):
+        return "messages", map(use_authors_as_senders, chain(tried, content))
+    return None
 
 
 def _unknown_format_error(file: InputFile, expected_format: str | None) -> CorruptionError:
@@ -396,6 +465,10 @@ def _format_summary(conversion: ExportConverter) -> Iterator[str]:
     facts = f" and {format_count(conversion.facts, 'fact')}" if conversion.facts else ""
     conversations = format_count(len(conversion.conversations), "conversation")
     yield f"{conversations} with {format_count(conversion.messages, 'message')}{facts}"
+    if conversion.named_senders:
+        yield _format_named_senders(conversion)
+    if conversion.replies.links:
+        yield _format_links(conversion)
     reasons = (+conversion.left_out).most_common()
     for reason, count in reasons[:REASONS_MAX]:
         yield f"left out ({count}): {reason}"
@@ -404,3 +477,16 @@ def _format_summary(conversion: ExportConverter) -> Iterator[str]:
     if 0 < conversion.messages_without_user < conversion.messages:
         yield f"without a user: {format_count(conversion.messages_without_user, 'message')}; --user ID would give them one"
     yield from islice(conversion.hints, REASONS_MAX)
+
+
+def _format_named_senders(conversion: ExportConverter) -> str:
+    senders = conversion.named_senders.most_common()
+    names = ", ".join(f"{name!r} as {role} ({count})" for (name, role), count in senders[:NAMES_MAX])
+    others = f", and {len(senders) - NAMES_MAX} more" if len(senders) > NAMES_MAX else ""
+    return f"senders that became names: {names}{others}; --role NAME assistant marks a bot or your staff"
+
+
+def _format_links(conversion: ExportConverter) -> str:
+    links, broken_links = conversion.replies.links, conversion.replies.broken_links
+    broken = f"; kept, but leading to no earlier message of the same session: {broken_links}" if broken_links else ""
+    return f"with reply_to: {format_count(links, 'message')}{broken}"

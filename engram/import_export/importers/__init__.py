@@ -4,9 +4,11 @@
 2. The module of that format (`chatgpt`, `claude`, `letta`, `mcp_memory`, `mem0`, `plain_messages`, `zep`) turns the records into the
    common form in `conversation`. What it leaves out is counted by reason. `owners`, `times`, `metadata`, `branches` and `assistant_documents`
    are shared by the formats. `csv_messages` makes plain messages of a chat log in CSV, with `csv_rows`, `csv_columns` and `csv_times`.
-   `attribution` decides whose a message is where several users share a log, with `addresses` and `speakers`.
+   `attribution` decides whose a message is where several users share a log, with `addresses` and `speakers`. `senders` decides which
+   speakers are people with names, and `telegram` reads what that service adds to plain messages. `chat_services` only explains a refusal.
 3. `session_resolver` chooses a session for each conversation, so that no session gets the messages of other owners.
-4. `conversion` writes the conversations as an engram export, which is imported like any other.
+4. `conversion` writes the conversations as an engram export, which is imported like any other. `replies` makes their links
+   name the ids that `message_ids` has chosen.
 
 Times and ids of the source are kept, and missing ids are hashes of the content, so importing the same file again records nothing.
 

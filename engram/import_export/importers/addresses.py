@@ -23,6 +23,7 @@ _SUFFIXES: Final = {
 _ANSWERED_MESSAGE: Final = (
     "inreplyto inreplytoid inresponseto replyto replytoid replytomessageid parentid parentmessageid"
 )
+ANSWERED_MESSAGE_FIELDS: Final = tuple(_ANSWERED_MESSAGE.split())
 
 _USE_AND_KIND: Final = {
     **{
@@ -33,7 +34,7 @@ _USE_AND_KIND: Final = {
         for suffix in suffixes
     },
     **dict.fromkeys(("id", "messageid"), ("sender", MESSAGE_KIND)),
-    **dict.fromkeys(_ANSWERED_MESSAGE.split(), ("recipient", MESSAGE_KIND)),
+    **dict.fromkeys(ANSWERED_MESSAGE_FIELDS, ("recipient", MESSAGE_KIND)),
 }
 _KINDS: Final = (*_SUFFIXES, MESSAGE_KIND)
 _NO_ADDRESSES: Final = frozenset({"", "all", *ROLE_BY_LOG_SPEAKER})
@@ -53,9 +54,14 @@ def get_address_kind(name: str) -> str:
     return _USE_AND_KIND.get(normalize(name), ("", ""))[1]
 
 
+def is_rounded(value: str) -> bool:
+    """Return whether a spreadsheet has cut off the last digits of an id."""
+    return _ROUNDED_NUMBER.fullmatch(value) is not None
+
+
 def check_not_rounded(value: str, label: str) -> str:
     """Return an id, unless a spreadsheet has cut off its last digits."""
-    if _ROUNDED_NUMBER.fullmatch(value):
+    if is_rounded(value):
         raise CorruptionError(
             f"the id {value!r} {label} was rounded by a spreadsheet, so different ids may look the same: "
             "import the file as it was exported"

@@ -15,6 +15,7 @@ from engram.errors import CorruptionError
 from engram.import_export.import_choices import ColumnUse
 from engram.import_export.importers.addresses import ID_KIND, MESSAGE_KIND, Address, check_not_rounded
 from engram.import_export.importers.owners import RecordOwners, parse_owner_id
+from engram.import_export.importers.speakers import describe_unknown_speaker
 
 _IN_ORDER_HINT: Final = "--replies-in-order if each reply is for the user of the message before it"
 _NOBODY: Final = RecordOwners()
@@ -51,6 +52,8 @@ class Turn(NamedTuple):
     """The column that names its user, if that might name the writer instead."""
     user_kind: str = ""
     """The kind of address that the file's users are named by, if any."""
+    unknown_sender: str = ""
+    """Its sender, if that has no role and is only taken for a user."""
 
 
 class TurnOrder:
@@ -126,12 +129,19 @@ def attribute_session(
     order = TurnOrder(options, is_one_conversation=is_one_conversation)
     writers: set[str | None] = set()
     doubtful_replies: dict[str, Turn] = {}
+    unknown: Turn | None = None
     for turn in read_resolved_turns():
         order.add(turn)
+        if turn.unknown_sender:
+            _check_unknown_sender(turn, options)
+            unknown = unknown or turn
         if turn.role == "user":
             writers.add(turn.owners.user)
         elif turn.owners.user and turn.doubtful_column and turn.role == "assistant":
             doubtful_replies.setdefault(turn.owners.user, turn)
+    if unknown and is_one_conversation and len(writers - {None}) > 1 and "user" not in options.columns:
+        doubt = describe_split("the field with the users' ids")
+        raise CorruptionError(describe_unknown_speaker(unknown.unknown_sender, _locate(unknown), doubt))
     silent = [turn for user, turn in doubtful_replies.items() if user not in writers]
     # A log may have messages to users who never write. But then others are answered, and not in a stranger's ticket.
     if writers and silent and (len(silent) == len(doubtful_replies) or (has_id and len(writers) == 1)):
@@ -141,6 +151,26 @@ def attribute_session(
             f"--column sender {column} if that names the writer of each message, or --column user {column} if it names the customer"
         )
     return map(order.attribute, read_resolved_turns())
+
+
+def describe_split(source: str) -> str:
+    """Return why senders are not taken for users where `source`, a field or column, would make owners of them."""
+    return f"each user would get a session of their own; to keep a group's chat in one session, rename {source}"
+
+
+def _check_unknown_sender(turn: Turn, options: OwnerOptions) -> None:
+    """Refuse to take a sender for a user where that would decide who owns the message."""
+    doubt = ""
+    if recipient := next((each for each in turn.staff_addresses if each.kind != MESSAGE_KIND), None):
+        doubt = f"{recipient.column!r} names a recipient, who may be the user"
+    elif "sender" in options.columns and "user" not in options.columns:
+        doubt = "--column sender would make an owner of them"
+    if doubt:
+        raise CorruptionError(describe_unknown_speaker(turn.unknown_sender, _locate(turn), doubt))
+
+
+def _locate(turn: Turn) -> str:
+    return f"of the message {turn.label}"
 
 
 class _Spellings:

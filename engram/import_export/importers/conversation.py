@@ -38,6 +38,19 @@ class ForeignMessage(msgspec.Struct, frozen=True, kw_only=True):
     content_id: str = ""
     """The id to take then."""
     private: bool = False
+    former_text: str | None = None
+    """Its text in earlier versions, if it was another."""
+    is_named_after_sender: bool = False
+    """Whether `name` is its sender, for lack of a field with a name."""
+    link_id: str = ""
+    """The id by which the replies in the source name it."""
+    reply_to: str | None = None
+    """The `link_id` of the message that it answers, which `original` has, too. Empty: the link is no id."""
+
+    @property
+    def identifying_text(self) -> str:
+        """The text that tells it from another message with its id. It is the same in all versions, so that derived ids are."""
+        return self.text if self.former_text is None else self.former_text
 
 
 class ForeignFact(msgspec.Struct, frozen=True, kw_only=True):

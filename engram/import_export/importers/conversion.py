@@ -18,6 +18,7 @@ from engram.import_export.importers.json_stream import EnvelopeFields, Record
 from engram.import_export.importers.message_ids import MessageIdChooser
 from engram.import_export.importers.owners import snake_case_keys
 from engram.import_export.importers.plain_messages import has_speaker
+from engram.import_export.importers.replies import ReplyLinker
 from engram.import_export.importers.session_resolver import SessionResolver, TargetNode, TargetSession
 from engram.import_export.importers.times import UNREADABLE_TIME
 
@@ -75,6 +76,8 @@ class ExportConverter:
         self.messages_without_user = 0
         self.facts = 0
         self.left_out: Counter[str] = Counter()
+        self.named_senders: Counter[tuple[str, str]] = Counter()
+        """The messages of the senders that became names, by name and role."""
         self.hints: dict[str, None] = {}
         """What the user should know, in order."""
         self._options = options
@@ -83,6 +86,7 @@ class ExportConverter:
         self._sessions = SessionResolver(options.user_id, options.renamed_users, options.node)
         self._created: set[str] = set()
         self._message_ids = MessageIdChooser(self._sessions, options.now_ms)
+        self.replies = ReplyLinker(self._sessions)
         self._versions: set[tuple[str, str]] = set()
         """Sessions and ids of the facts of which only the latest count."""
         self._latest: dict[str, tuple[str, ForeignConversation, int]] = {}
@@ -168,6 +172,8 @@ class ExportConverter:
                     self.hints[
                         f"to give the messages in session {earlier!r} their owners, delete it and import again"
                     ] = None
+                else:
+                    self.replies.add(session, content, content.former_id)
             elif (event := self._build_event(session, content, last_ms, metadata)) is not None:
                 self.messages_without_user += isinstance(event, MessageAppended) and created.user_id is None
                 yield from self._encode_with_session(created, event, session)
@@ -216,7 +222,7 @@ class ExportConverter:
                 tokens=tokens,
                 metadata=scalars,
                 lists=lists,
-                original=content.original,
+                original=self.replies.link(session, content),
                 private=content.private,
             )
         try:
@@ -224,9 +230,16 @@ class ExportConverter:
         except RequestError as error:
             self.left_out[f"refused, as {error}"] += 1
             return None
-        self.messages += isinstance(content, ForeignMessage)
+        if isinstance(content, ForeignMessage) and isinstance(event, MessageAppended):
+            self._note_message(session, content, event.message_id)
         self.facts += isinstance(content, ForeignFact)
         return event
+
+    def _note_message(self, session: TargetSession, message: ForeignMessage, message_id: str) -> None:
+        self.messages += 1
+        self.replies.add(session, message, message_id)
+        if message.name and message.is_named_after_sender:
+            self.named_senders[message.name, message.role] += 1
 
     def _encode_entry(self, events: Sequence[Event], formerly: str = "") -> bytes:
         self._line += 1

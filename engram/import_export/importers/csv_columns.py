@@ -9,10 +9,12 @@ from engram.import_export.importers.speakers import ROLE_BY_LOG_SPEAKER, normali
 
 # Names are compared in lower case, without spaces and punctuation. Of several columns that fit, the first name in a list wins.
 _TEXT: Final = "content text plainbody bodytext body message msg comment utterance value"
-_SPEAKER_NAME: Final = "authorname sendername speakername fromname name author sender speaker from sentby"
+_SENDER: Final = "speaker sender author from sentby actor participant who"
+_SENDER_NAME: Final = "authorname sendername speakername fromname"
+_SPEAKER_NAME: Final = f"{_SENDER_NAME} name author sender speaker from sentby"
 _ROLE: Final = (
     "role authorrole senderrole speakerrole userrole authortype sendertype speakertype usertype actortype fromtype "
-    "participanttype participantrole speaker sender author from sentby actor participant who direction type"
+    f"participanttype participantrole {_SENDER} direction type"
 )
 _SESSION: Final = (
     "sessionid conversationid threadid chatid ticketid caseid dialogid dialogueid convid conversationuuid ticketnumber "
@@ -72,6 +74,8 @@ class Columns(NamedTuple):
     """The id of the writer, who is the user only in a user's message."""
     message_id: int | None
     speaker_names: Sequence[int]
+    senders: Sequence[int]
+    """The columns that may have people's names as well as roles, unlike `role` or `direction`."""
     time: Sequence[int]
     """One column, the date and the time of day, or none."""
     date_and_clock: Sequence[tuple[int, int]]
@@ -101,6 +105,8 @@ def find_columns(header: Sequence[str]) -> Columns:
         )
         roles += [RoleColumn(position, values) for position in find_all(names)]
     question, answer = map(find, _EXCHANGES)
+    if not roles and None in (question, answer):
+        roles = [RoleColumn(position, ROLE_BY_LOG_SPEAKER) for position in find_all(_SENDER_NAME)[:1]]
     timestamp = find(_TIMESTAMP)
     return Columns(
         text=find(_TEXT),
@@ -112,6 +118,7 @@ def find_columns(header: Sequence[str]) -> Columns:
         author=find(_AUTHOR_ID),
         message_id=find("id uuid"),
         speaker_names=find_all(_SPEAKER_NAME),
+        senders=find_all(f"{_SENDER_NAME} {_SENDER}"),
         time=find_all("date")[:1] + find_all("time")[:1] if timestamp is None else [timestamp],
         date_and_clock=[] if timestamp is None else _pair_with_timestamp(timestamp, header, positions),
     )

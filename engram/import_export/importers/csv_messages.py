@@ -8,11 +8,19 @@ from datetime import UTC, tzinfo
 from itertools import chain, islice
 from typing import Any, Final, NamedTuple
 
+from engram.chat_formats.links import LINK_FIELD
 from engram.errors import CorruptionError
 from engram.import_export.import_choices import DateOrder
 from engram.import_export.importers import plain_messages
-from engram.import_export.importers.addresses import check_not_rounded, find_addresses, find_field, get_address_kind
-from engram.import_export.importers.attribution import NO_OWNER_OPTIONS, OwnerOptions
+from engram.import_export.importers.addresses import (
+    check_not_rounded,
+    find_addresses,
+    find_field,
+    get_address_kind,
+    is_rounded,
+)
+from engram.import_export.importers.attribution import NO_OWNER_OPTIONS, OwnerOptions, describe_split
+from engram.import_export.importers.chat_services import describe_chat_service, is_discord_exporter_header
 from engram.import_export.importers.conversation import ForeignConversation, id_or_hash, is_valid_id
 from engram.import_export.importers.csv_columns import Columns, RoleColumn, build_metadata_keys, find_columns
 from engram.import_export.importers.csv_rows import (
@@ -27,6 +35,8 @@ from engram.import_export.importers.csv_rows import (
 from engram.import_export.importers.csv_times import TimeColumn, is_date_and_clock, join_time_cells
 from engram.import_export.importers.json_stream import Record
 from engram.import_export.importers.owners import as_json_object
+from engram.import_export.importers.replies import find_link_fields
+from engram.import_export.importers.senders import INVALID_NAME_REASON, SenderCheck, find_name
 from engram.import_export.importers.speakers import (
     OTHER_SPEAKERS,
     SKIP,
@@ -131,6 +141,7 @@ class _ChatLog:
             if n == named.get("recipient") or find_addresses({name: name}, "recipient")
         ]
         self._addresses = {n: get_address_kind(name) for n, name in enumerate(self._names) if get_address_kind(name)}
+        self._links = [self._names.index(name) for name in find_link_fields(tuple(self._names))]
         self._times = self._create_time_column()
         self._former_time_column: int | None = None
         """The date's column, if earlier versions ignored the time of day beside it: ids depend on the time."""
@@ -151,6 +162,7 @@ class _ChatLog:
         self._complete_time_column(offsets)
         layout = _build_layout(self._columns, self._choose_role_column(offsets), self._names)
         self._offsets = self._select_messages(offsets, layout)
+        self._check_senders(layout)
         self._check_speakers(layout)
         self._check_user_column(layout)
         self._check_blank_sessions(offsets, layout)
@@ -164,7 +176,8 @@ class _ChatLog:
             "role": [layout.role and layout.role.position],
             "session": [self._columns.session],
             "user": [self._columns.author if layout.user is None else layout.user],
-            "recipient": self._recipients,
+            "recipient": [position for position in self._recipients if position not in self._links],
+            LINK_FIELD: self._links,
             "agent": [position for position, key in layout.metadata.items() if key in {"agent_id", "agent"}],
             f"time ({self._options.time_zone} unless stated)": self._columns.time,
         }
@@ -269,6 +282,31 @@ class _ChatLog:
             cells[position] = _get_cell(row, position) or above.cells[position]
         return row._replace(cells=cells)
 
+    def _check_senders(self, layout: _Layout) -> None:
+        """Refuse a file with a sender who has no role, and cannot be taken for a user."""
+        if layout.role is None:
+            return
+        check = SenderCheck()
+        for row in map(self._get_row, self._offsets):
+            if sender := self._find_unknown_sender(row, layout.role):
+                place = self._locate(row, layout.role)
+                self._check_not_an_owner(sender, place, layout)
+                check.add_unknown(sender, place, (self._find_role(row, each) for each in self._columns.roles))
+            else:
+                check.add_known(_get_cell(row, layout.role.position), self._require_role(row, layout.role))
+        check.finish()
+
+    def _check_not_an_owner(self, sender: str, place: str, layout: _Layout) -> None:
+        """Refuse an unknown sender whose id would own the message if the sender were a user."""
+        if layout.user is not None or self._columns.author is None or "sender" in self._named:
+            return
+        if is_discord_exporter_header(self._names):
+            raise CorruptionError(
+                f"{describe_chat_service('Discord')}. Or pass --role '*' user to give each author a session of their own"
+            )
+        doubt = describe_split(f"the column {self._names[self._columns.author]!r}")
+        raise CorruptionError(describe_unknown_speaker(sender, place, doubt))
+
     def _check_speakers(self, layout: _Layout) -> None:
         """Refuse a file in which the speaker `user` may be staff."""
         if layout.role is None:
@@ -326,14 +364,13 @@ class _ChatLog:
     def _build_source_row(self, row: Row, layout: _Layout) -> plain_messages.SourceRow:
         fields = {self._names[position]: _get_address(row, position) for position in self._addresses}
         fields |= {self._names[position]: self._get_id(row, position) for position in self._named.values()}
-        label = f"in line {row.line}"
+        sender = "" if layout.role is None else self._find_unknown_sender(row, layout.role)
+        source = plain_messages.SourceRow(fields, f"in line {row.line}", "", unknown_sender=sender)
         if layout.user is None:
             author = self._columns.author
-            return plain_messages.SourceRow(
-                fields, label, "", "" if author is None else self._addresses.get(author, "")
-            )
+            return source._replace(user_kind="" if author is None else self._addresses.get(author, ""))
         is_certain = layout.role is None or (layout.user in self._columns.customers and _get_cell(row, layout.user))
-        return plain_messages.SourceRow(fields, label, "" if is_certain else self._names[layout.user])
+        return source._replace(doubtful_column="" if is_certain else self._names[layout.user])
 
     def _build_messages(self, row: Row, layout: _Layout) -> Iterator[dict[str, Any]]:
         roles = ("user", "assistant") if layout.role is None else (self._require_role(row, layout.role),)
@@ -343,7 +380,8 @@ class _ChatLog:
             metadata = {**nested, **metadata}
         source_id, name = _get_cell(row, self._columns.message_id), " ".join(_get_cell(row, layout.name).split())
         if name and not is_valid_id(name):
-            self.left_out["speakers' names that are too long, or have control characters"] += 1
+            self.left_out[INVALID_NAME_REASON] += 1
+            name = ""
         for role, position in zip(roles, layout.texts, strict=True):
             is_answer = layout.role is None and role == "assistant"
             is_by_author = layout.user is None and role == "user"
@@ -357,12 +395,28 @@ class _ChatLog:
                 "role": role,
                 "content": _get_text(row, position),
                 "name": "" if is_answer else name,
+                "sender": "" if is_answer else self._find_sender_name(row, layout, role),
+                LINK_FIELD: None if is_answer else self._find_link(row),
                 "user_id": user_id,
                 "metadata": metadata,
                 plain_messages.ROW_KEY: tuple(self._build_source_row(row, layout)),
             }
             if message["content"]:
                 yield message
+
+    def _find_sender_name(self, row: Row, layout: _Layout, role: str) -> str:
+        """Return the name in a column of senders, or the one in `role` that `--role` has given a role."""
+        names = [find_name(_get_cell(row, position), role) for position in self._columns.senders]
+        if layout.role is not None and normalize(self._names[layout.role.position]) == "role":
+            names.append(find_name(_get_cell(row, layout.role.position), role, is_role_field=True))
+        return next(filter(None, names), "")
+
+    def _find_link(self, row: Row) -> str | None:
+        link = next(filter(None, (_get_address(row, position) for position in self._links)), None)
+        if link and is_rounded(link):
+            self.left_out["links whose ids a spreadsheet has rounded, so that they fit several messages"] += 1
+            return None
+        return link
 
     def _assign_ids(self, messages: Iterable[tuple[Record, Row]]) -> Iterator[Record]:
         """Give each message of a session an id of its own that does not depend on its position: exports overlap, and grow anywhere."""
@@ -393,6 +447,7 @@ class _ChatLog:
                 **message,
                 "id": id_or_hash(source_id, digest, occurrences[digest]),
                 plain_messages.IDS_KEY: (message["id"], id_or_hash("", digest, occurrences[digest]), former_id),
+                plain_messages.LINK_ID_KEY: _strip_decimal_zero(message["id"]),
             }
 
     def _find_role(self, row: Row, column: RoleColumn) -> str | None:
@@ -401,11 +456,18 @@ class _ChatLog:
 
     def _require_role(self, row: Row, column: RoleColumn) -> str:
         role = self._find_role(row, column) or self._roles.get(OTHER_SPEAKERS)
-        if role is None:
-            place = f"in line {row.line}, column {self._names[column.position]!r},"
-            speaker = _get_cell(row, column.position)[:_SHOWN_CHARACTERS]
-            raise CorruptionError(describe_unknown_speaker(speaker, place))
-        return role
+        if role is None and not self._find_unknown_sender(row, column):
+            raise CorruptionError(describe_unknown_speaker(_get_cell(row, column.position), self._locate(row, column)))
+        return role or "user"
+
+    def _find_unknown_sender(self, row: Row, column: RoleColumn) -> str:
+        """Return the speaker of a row if the column is one of senders, and nothing gives the speaker a role."""
+        if column.position not in self._columns.senders or OTHER_SPEAKERS in self._roles:
+            return ""
+        return "" if self._find_role(row, column) else _get_cell(row, column.position)
+
+    def _locate(self, row: Row, column: RoleColumn) -> str:
+        return f"in line {row.line}, column {self._names[column.position]!r},"
 
     def _get_id(self, row: Row, position: int | None) -> str:
         """Return the id of a user or session."""
@@ -440,7 +502,10 @@ def _require_column(names: Sequence[str], name: str) -> int:
 
 
 def _get_address(row: Row, position: int | None) -> str:
-    value = _get_cell(row, position)
+    return _strip_decimal_zero(_get_cell(row, position))
+
+
+def _strip_decimal_zero(value: str) -> str:
     return value.removesuffix(".0") if _WHOLE_FLOAT.fullmatch(value) else value  # as pandas writes integers with gaps
 
 

@@ -32,7 +32,7 @@ class MessageIdChooser:
         """Return the id of a message, or another if the session has that for a different one."""
         if len(self._holders) >= _IDS_REMEMBERED:
             self._holders.clear()
-        own = _Holder(hash((message.role, message.text)), message.at_ms)
+        own = _Holder(hash((message.role, message.identifying_text)), message.at_ms)
         first = self._holders.setdefault(hash((session.session_id, message.message_id)), own)
         if message.source_id:
             return self._choose_for_row(session, message)
@@ -63,4 +63,4 @@ class MessageIdChooser:
 
 
 def _derive_id(message_id: str, message: ForeignMessage) -> str:
-    return id_or_hash("", message_id, message.role, message.text)
+    return id_or_hash("", message_id, message.role, message.identifying_text)

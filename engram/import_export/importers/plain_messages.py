@@ -15,9 +15,11 @@ from typing import Any, Final, NamedTuple
 import msgspec
 
 from engram.chat_formats.compare import DEPTH_MAX
+from engram.chat_formats.links import LINK_FIELD
 from engram.chat_formats.parse import parse_message
 from engram.errors import CorruptionError, InvalidError
 from engram.import_export.import_choices import ColumnUse
+from engram.import_export.importers import telegram
 from engram.import_export.importers.addresses import find_addresses, find_field
 from engram.import_export.importers.attribution import (
     NO_OWNER_OPTIONS,
@@ -35,6 +37,7 @@ from engram.import_export.importers.conversation import (
     is_valid_id,
     sanitize_text,
 )
+from engram.import_export.importers.csv_columns import find_columns
 from engram.import_export.importers.json_stream import Record
 from engram.import_export.importers.metadata import DROPPED_METADATA_REASON, filter_metadata
 from engram.import_export.importers.owners import (
@@ -43,11 +46,14 @@ from engram.import_export.importers.owners import (
     as_json_object,
     find_owners,
     find_session_id,
+    id_to_string,
     parse_owner_id,
     snake_case_keys,
     to_snake_case,
     with_owners,
 )
+from engram.import_export.importers.replies import find_link_fields
+from engram.import_export.importers.senders import INVALID_NAME_REASON, SenderCheck, find_name
 from engram.import_export.importers.speakers import (
     OTHER_SPEAKERS,
     ROLE_BY_LOG_SPEAKER,
@@ -69,15 +75,22 @@ ROW_KEY: Final = "\0row"
 IDS_KEY: Final = "\0ids"
 """Under this one it puts `source_id`, `content_id` and `former_id` of `ForeignMessage`."""
 
-_ROLE_FIELDS: Final = ("role", "from", "sender", "type")
+LINK_ID_KEY: Final = "\0link_id"
+"""Under this one it puts `link_id` of `ForeignMessage`."""
+
+_SENDER_FIELDS: Final = ("from", "sender")
+_ROLE_FIELDS: Final = ("role", *_SENDER_FIELDS, "type")
+_AUTHOR_FIELDS: Final = ("author", "speaker")
+"""They name the sender, too, but tell a role only in a file that has no other field for it."""
+
 _TEXT_FIELDS: Final = ("content", "value", "text", "parts")
 _SESSION_FIELDS: Final = ("session_id", "conversation_id", "thread_id", "chat_id")
-_TIME_FIELDS: Final = ("timestamp", "created_at", "create_time", "date", "time", "sent_at", "created")
+_TIME_FIELDS: Final = ("timestamp", "created_at", "create_time", "date_unixtime", "date", "time", "sent_at", "created")
 _ID_FIELDS: Final = ("id", "uuid", "message_id")
 
 _CONSUMED_FIELDS: Final = frozenset(
     {
-        *_ROLE_FIELDS[1:3],
+        *_SENDER_FIELDS,
         *_TEXT_FIELDS[1:],
         *_SESSION_FIELDS,
         *_TIME_FIELDS,
@@ -91,7 +104,18 @@ _CONSUMED_FIELDS: Final = frozenset(
 """Fields that are not kept as a part of the message."""
 
 _CONSUMED_NORMALIZED_FIELDS: Final = frozenset(
-    {*_SESSION_FIELDS, *_TIME_FIELDS, "user_id", "agent_id", "user_uuid", "user", ENVELOPE_KEY, ROW_KEY, IDS_KEY}
+    {
+        *_SESSION_FIELDS,
+        *_TIME_FIELDS,
+        "user_id",
+        "agent_id",
+        "user_uuid",
+        "user",
+        ENVELOPE_KEY,
+        ROW_KEY,
+        IDS_KEY,
+        LINK_ID_KEY,
+    }
 )
 """Further such fields, matched in any spelling."""
 
@@ -103,6 +127,9 @@ _LABEL_CHARACTERS: Final = 60
 
 _COMPRESSED_SUFFIXES: Final = frozenset({".gz", ".bz2", ".xz"})
 
+_find_columns_cached: Final = lru_cache(maxsize=1024)(find_columns)
+"""Fields have the names of columns, and most messages have the same fields."""
+
 
 class SourceRow(NamedTuple):
     """The fields of a message that may name people. The other members are those of `Turn`."""
@@ -111,6 +138,7 @@ class SourceRow(NamedTuple):
     label: str
     doubtful_column: str
     user_kind: str = ""
+    unknown_sender: str = ""
 
 
 def matches_format(record: Record) -> bool:
@@ -121,6 +149,24 @@ def matches_format(record: Record) -> bool:
 def has_speaker(record: Record) -> bool:
     """Return whether it is a message or holds some, even if their roles are unknown."""
     return any(_names_speaker(as_dict(each)) for each in (record, *_nested_messages(record))) or matches_format(record)
+
+
+def use_authors_as_senders(record: Record) -> Record:
+    """Return a message, or a record with messages, with `author` or `speaker` as the sender of those that have none.
+
+    It is only for files in which `has_speaker` finds nothing: elsewhere, further messages would shift the ids of the others.
+    """
+    for key in _MESSAGE_LIST_FIELDS:
+        if messages := as_list(record.get(key)):
+            return {**record, key: [_use_author_as_sender(as_json_object(each)) for each in messages]}
+    return _use_author_as_sender(record)
+
+
+def _use_author_as_sender(message: Record) -> Record:
+    field = next((key for key in _AUTHOR_FIELDS if isinstance(message.get(key), str)), None)
+    if field is None or _names_speaker(message):
+        return message
+    return {key: value for key, value in message.items() if key != field} | {"sender": message[field]}
 
 
 def read_records(
@@ -171,18 +217,19 @@ def read_records(
 def _check_records(records: Iterable[Record], options: OwnerOptions) -> Iterator[Record]:
     """Pass the records on; at their end, refuse a file that lacks a named field, or whose users may be staff.
 
-    An unknown speaker stops them at once.
+    A speaker who has no role, and cannot be taken for a user, stops them as soon as that is known.
     """
     missing = set(options.columns.values())
     speakers: set[str] = set()
+    senders = SenderCheck()
     for record in records:
         for message in map(as_json_object, _nested_messages(record) or [record]):
-            if _names_speaker(message) and _find_role(message, options.roles) is None:
-                place = f"in the message {_find_row(message).label}"
-                raise CorruptionError(describe_unknown_speaker(_raw_role(message)[:_LABEL_CHARACTERS], place))
+            if _names_speaker(message):
+                _check_speaker(message, options.roles, senders)
             missing = {name for name in missing if find_field(_find_row(message).fields, name) is None}
             speakers.add(_raw_role(message))
         yield record
+    senders.finish()
     if missing:
         raise CorruptionError(f"--column names {min(missing)!r}, and no message has that field")
     if "user" not in {*options.columns, *options.roles} and may_user_be_staff({*map(normalize, speakers)}):
@@ -190,6 +237,18 @@ def _check_records(records: Iterable[Record], options: OwnerOptions) -> Iterator
             "it has another word for customers, so the role 'user' may mean your staff: pass --role user assistant if so, or "
             "else --role user user, or --column user NAME with the field that names the customer"
         )
+
+
+def _check_speaker(message: Record, roles: Mapping[str, str], senders: SenderCheck) -> None:
+    if role := _find_role(message, roles):
+        senders.add_known(_raw_speaker(message), role)
+        return
+    place = f"in the message {_find_row(message).label}"
+    if not (sender := _find_unknown_sender(message, roles)):
+        raise CorruptionError(describe_unknown_speaker(_raw_speaker(message), place))
+    values = [*message.values()]
+    columns = _find_columns_cached(tuple(message)).roles
+    senders.add_unknown(sender, place, (each.roles.get(normalize(str(values[each.position]))) for each in columns))
 
 
 class _SourceMessage(NamedTuple):
@@ -217,7 +276,7 @@ def _legacy_conversation(record: Record, default_id: str) -> ForeignConversation
 def _convert_message_list(record: Record, default_id: str, options: OwnerOptions) -> Iterator[ForeignConversation]:
     """Yield the conversation in a record with a list of messages: several if they name different sessions or owners."""
     previous = msgspec.structs.replace(_legacy_conversation(record, default_id), at_ms=_find_time_ms(record))
-    messages = [as_json_object(each) for each in _nested_messages(record)]
+    messages = [telegram.name_deleted_account(as_json_object(each)) for each in _nested_messages(record)]
     if is_newest_first(map(_find_time_ms, messages)):
         messages.reverse()
     entries = [
@@ -316,7 +375,8 @@ def _build_turn(entry: _SourceMessage, options: OwnerOptions) -> Turn:
     if user_id or "user" in ids or "sender" in ids:
         owners, row = RecordOwners(user_id, owners.agent_id), row._replace(doubtful_column="")
     addresses, staff_addresses = (find_addresses(row.fields, side) for side in sides)
-    return Turn(owners, role, row.label, addresses, staff_addresses, row.doubtful_column, row.user_kind)
+    sender = row.unknown_sender or _find_unknown_sender(entry.record, options.roles)
+    return Turn(owners, role, row.label, addresses, staff_addresses, row.doubtful_column, row.user_kind, sender)
 
 
 def _is_tool_call(record: Record) -> bool:
@@ -357,7 +417,8 @@ def _build_conversation(
     for rank, entry in entries:
         if entry.position is None:
             continue
-        if (role := _find_role(entry.record, roles)) == SKIP:
+        role = "user" if _find_unknown_sender(entry.record, roles) else _find_role(entry.record, roles)
+        if role == SKIP:
             left_out["messages that --role skips"] += 1
             continue
         agent = {} if entry.owners.agent_id == owners.agent_id else {"agent_id": entry.owners.agent_id}
@@ -365,11 +426,22 @@ def _build_conversation(
         try:
             # A list with the newest first grows at its beginning: only positions from its end stay the same.
             position = ("oldest", rank) if is_reversed else entry.position
-            messages.append(_convert_message(entry, role, position, metadata.kept))
+            message = _convert_message(entry, role, position, metadata.kept)
         except InvalidError as error:
-            left_out[f"messages that no API of a model takes, as {error}"] += 1
+            left_out[_describe_invalid_message(entry.record, error)] += 1
+        else:
+            if message.name and not is_valid_id(message.name):
+                left_out[INVALID_NAME_REASON] += 1
+                message = msgspec.structs.replace(message, name=None)
+            messages.append(message)
         left_out[DROPPED_METADATA_REASON] += metadata.dropped
     return msgspec.structs.replace(session, messages=messages, left_out=+left_out)
+
+
+def _describe_invalid_message(record: Record, error: InvalidError) -> str:
+    if record.get("text") == "" and "role" not in record:
+        return "messages without a text, such as pictures and notices of the service"
+    return f"messages that no API of a model takes, as {error}"
 
 
 def _convert_message(
@@ -377,6 +449,42 @@ def _convert_message(
 ) -> ForeignMessage:
     record = entry.record
     inner = {**record, **as_dict(record.get("data"))}  # the form of LangChain
+    reply_to = _find_link(inner)
+    plain = _build_api_message(record, role) | ({LINK_FIELD: reply_to} if reply_to else {})
+    parsed = former = parse_message(plain)
+    if "content" not in inner and (joined := telegram.join_entities(inner.get("text"))):
+        parsed = parse_message({**plain, "content": sanitize_text(joined)})
+    source_id = next((inner[key] for key in _ID_FIELDS if inner.get(key)), None)
+    message_id, former_id = (
+        id_or_hash(source_id, each, parsed.role, former.text) for each in (position, entry.position)
+    )
+    row_id, content_id = "", ""
+    if isinstance(ids := record.get(IDS_KEY), tuple):
+        row_id, content_id, former_id = ids[0], ids[1], ids[2] or former_id
+    name = sanitize_text(inner.get("name"))
+    sender_name = "" if name else sanitize_text(_find_sender_name(record, parsed.role))
+    return ForeignMessage(
+        message_id=message_id,
+        former_id="" if former_id == message_id else former_id,
+        source_id=row_id if id_or_hash(row_id) == row_id else "",
+        content_id=content_id,
+        role=parsed.role,
+        text=parsed.text,
+        at_ms=entry.at_ms,
+        name=name or sender_name or None,
+        metadata=metadata,
+        original=parsed.original,
+        private=_is_marked_private(inner.get("private")),
+        former_text=None if former.text == parsed.text else former.text,
+        is_named_after_sender=bool(sender_name),
+        link_id=_find_link_id(inner),
+        reply_to=reply_to,
+    )
+
+
+def _build_api_message(record: Record, role: str | None) -> dict[str, Any]:
+    """Return a message as an app would send it, without the fields that the import has used."""
+    inner = {**record, **as_dict(record.get("data"))}
     content = next((inner[key] for key in _TEXT_FIELDS if inner.get(key) is not None), None)
     plain = {
         key: _sanitize_json(value)
@@ -387,30 +495,38 @@ def _convert_message(
         plain["role"] = role
         if "role" not in record:
             plain.pop("type", None)
-    parsed = parse_message(
-        plain if content is None else {**plain, "content": _sanitize_json(_normalize_content(content))}
-    )
-    source_id = next((inner[key] for key in _ID_FIELDS if inner.get(key)), None)
-    message_id, former_id = (
-        id_or_hash(source_id, each, parsed.role, parsed.text) for each in (position, entry.position)
-    )
-    row_id, content_id = "", ""
-    if isinstance(ids := record.get(IDS_KEY), tuple):
-        row_id, content_id, former_id = ids[0], ids[1], ids[2] or former_id
-    name = sanitize_text(inner.get("name"))
-    return ForeignMessage(
-        message_id=message_id,
-        former_id="" if former_id == message_id else former_id,
-        source_id=row_id if id_or_hash(row_id) == row_id else "",
-        content_id=content_id,
-        role=parsed.role,
-        text=parsed.text,
-        at_ms=entry.at_ms,
-        name=name if is_valid_id(name) else None,
-        metadata=metadata,
-        original=parsed.original,
-        private=_is_marked_private(inner.get("private")),
-    )
+    return plain if content is None else {**plain, "content": _sanitize_json(_normalize_content(content))}
+
+
+def _find_sender_name(record: Record, role: str) -> str:
+    """Return the name in a field for the sender, or the one in `role` that `--role` has given a role; else nothing."""
+    if role == "tool" and record.get("role") in ("tool", "function") and ROW_KEY not in record:
+        return ""  # the name of a tool's result is that of the function, and its sender is the agent that called it
+    values = [*record.values()]
+    senders = (values[position] for position in _find_columns_cached(tuple(record)).senders)
+    speakers = (as_dict(each).get("name", each) for each in senders)
+    names = [find_name(each, role) for each in speakers if isinstance(each, str)]
+    names.append(find_name(sanitize_text(record.get("role")), role, is_role_field=True))
+    return next(filter(None, names), "")
+
+
+def _find_link(fields: Record) -> str | None:
+    """Return the id in the source of the message that a message answers; empty if the value is no id, None without one."""
+    values = (fields[key] for key in find_link_fields(tuple(fields)))
+    value = next((each for each in values if each is not False and each not in (None, "", [], {})), None)
+    if value is None:
+        return None
+    link = "" if isinstance(value, dict) else sanitize_text(id_to_string(value))
+    # Telegram counts the messages of each chat apart, so the id alone would name a wrong message of this one.
+    other_chat = sanitize_text(id_to_string(fields.get("reply_to_peer_id")))
+    return f"{other_chat}/{link}" if link and other_chat else link
+
+
+def _find_link_id(fields: Record) -> str:
+    """Return the id of a message in the source. Its id in engram is another if that is 0, or is spelled `messageId`."""
+    members = snake_case_keys(fields)
+    ids = (sanitize_text(id_to_string(members.get(key))) for key in _ID_FIELDS)
+    return str(fields.get(LINK_ID_KEY, next(filter(None, ids), "")))
 
 
 def _is_marked_private(value: object) -> bool:
@@ -450,6 +566,13 @@ def _find_role(record: Record, roles: Mapping[str, str]) -> str | None:
     return roles.get(speaker.casefold()) or ROLE_BY_LOG_SPEAKER.get(normalize(speaker)) or other
 
 
+def _find_unknown_sender(record: Record, roles: Mapping[str, str]) -> str:
+    """Return the sender of a message that has no field `role`, if nothing gives that sender a role."""
+    if isinstance(record.get("role"), str) or not _names_speaker(record) or _find_role(record, roles):
+        return ""
+    return _raw_speaker(record).strip()
+
+
 def _names_speaker(record: Record) -> bool:
     """A `type` need not be a speaker: logs also have events, and calls of tools."""
     return any(isinstance(record.get(key), str) for key in _ROLE_FIELDS[:-1]) and any(map(record.get, _TEXT_FIELDS))
@@ -461,8 +584,11 @@ def _is_api_message(record: Record) -> bool:
 
 
 def _raw_role(record: Record) -> str:
-    role: str = next((record[key] for key in _ROLE_FIELDS if isinstance(record.get(key), str)), "")
-    return role.lower()
+    return _raw_speaker(record).lower()
+
+
+def _raw_speaker(record: Record) -> str:
+    return next((record[key] for key in _ROLE_FIELDS if isinstance(record.get(key), str)), "")
 
 
 def _nested_messages(record: Record) -> Sequence[Any]:

@@ -4,7 +4,7 @@ from collections.abc import Mapping
 from typing import NamedTuple, Protocol
 
 from engram.errors import ConfigError
-from engram.import_export.importers.conversation import ForeignConversation, ForeignMessage, id_or_hash
+from engram.import_export.importers.conversation import ForeignConversation, ForeignMessage, id_or_hash, is_valid_id
 
 
 class SessionOwners(NamedTuple):
@@ -96,7 +96,7 @@ class SessionResolver:
         if not session_id:
             return ""
         stored = self._node.get_message(session_id, message.former_id or message.message_id)
-        return session_id if stored is not None and stored.text == message.text else ""
+        return session_id if stored is not None and stored.text in {message.text, message.former_text} else ""
 
     def find_message(self, session: TargetSession, message_id: str) -> StoredMessage | None:
         """Return the message that the node would take for one with this id."""
@@ -104,6 +104,10 @@ class SessionResolver:
             if self._node is not None and (stored := self._node.get_message(session_id, message_id)) is not None:
                 return stored
         return None
+
+    def has_message(self, session: TargetSession, message_id: str) -> bool:
+        """Return whether the node has a message with this id, which may be any text."""
+        return is_valid_id(message_id) and self.find_message(session, message_id) is not None
 
     def _resolve_user_id(self, conversation: ForeignConversation) -> str | None:
         user = conversation.user_id or conversation.user_uuid

@@ -33,6 +33,8 @@ SKIP: Final = "skip"
 
 OTHER_SPEAKERS: Final = "*"
 
+_SHOWN_CHARACTERS: Final = 200
+
 _NOT_A_NAME: Final = re.compile(r"\([^()]*\)\s*$|[\W_]")
 
 
@@ -42,11 +44,13 @@ def normalize(name: str) -> str:
     return _NOT_A_NAME.sub("", unicodedata.normalize("NFKC", name)).casefold()
 
 
-def describe_unknown_speaker(speaker: str, place: str) -> str:
-    """Return the error for a speaker who has no role."""
+def describe_unknown_speaker(speaker: str, place: str, doubt: str = "") -> str:
+    """Return the error for a speaker who has no role. `doubt` says why a sender is not simply taken for a user."""
+    speaker = speaker[:_SHOWN_CHARACTERS]
+    reason = f". The sender is not taken for a user, as {doubt}" if doubt else ""
     return (
         f"{speaker!r} {place} is not a known role: pass --role {speaker!r} with user, assistant, system, tool or {SKIP}; "
-        f"--role '{OTHER_SPEAKERS}' is for all other speakers"
+        f"--role '{OTHER_SPEAKERS}' is for all other speakers{reason}"
     )
 
 
