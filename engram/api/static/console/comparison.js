@@ -126,7 +126,7 @@ function renderDiff(items, getSide, description) {
       h(
         "span",
         {},
-        item.role ? `${item.role}: ` : item.file && [renderPlace(item), ": "],
+        item.role ? [userText(item.name ?? item.role), ": "] : item.file && [renderPlace(item), ": "],
         userText(item.excerpt, "text"),
       ),
       h("small", { title: formatDateTime(item.timestamp) }, item.guess ? "a guess, " : "", formatDate(item.timestamp)),

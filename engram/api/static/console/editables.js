@@ -3,7 +3,7 @@
 
 import { ApiError, request, requestPages } from "./api.js";
 import { formatStatement } from "./format.js";
-import { fetchPrivacy } from "./private_messages.js";
+import { fetchPrivacy, isPlainText } from "./private_messages.js";
 
 /** @import { EdgeView, FactList, Item, KnowledgeView, MessageList, MessageView, NoteList } from "./answers.d.ts" */
 /** @import { Privacy } from "./private_messages.js" */
@@ -61,8 +61,8 @@ export function findItemLoader(section, { id, session_id: session }, user) {
 }
 
 /**
- * Messages never change, so a correction is a new message with the time and the speaker of the old one. It leaves
- * its exchange, so the reply to a private message needs a mark of its own.
+ * Messages never change, so a correction is a new message with the time, speaker and link of the old one. It
+ * leaves its exchange, so the reply to a private message needs a mark of its own.
  *
  * @param {string} session
  * @param {string} id
@@ -74,10 +74,9 @@ export async function loadMessage(session, id) {
     /** @type {Promise<MessageView>} */ (request([...path, id])),
     /** @type {Promise<MessageList>} */ (request(path, { parameters: { after: id, limit: REPLY_MESSAGES_MAX } })),
   ]);
-  const { role, name, timestamp, metadata, data } = message;
-  const replacement = { id: generateId(), role, name, timestamp, metadata, data };
-  const turnEnd = later.findIndex((next) => next.role !== "assistant" && next.role !== "tool");
-  const turn = role === "user" ? later.slice(0, turnEnd < 0 ? undefined : turnEnd) : [];
+  const { role, name, timestamp, metadata, data, reply_to } = message;
+  const replacement = { id: generateId(), role, name, timestamp, metadata, data, reply_to };
+  const turn = role === "user" ? selectReplies(message, later) : [];
   const forget = () => deleteAll([...path, id]);
   async function correct(/** @type {string} */ content, /** @type {boolean} */ isPrivate) {
     const mark = isPrivate || undefined;
@@ -92,7 +91,7 @@ export async function loadMessage(session, id) {
     correctionHint: `${ERASED_HINT} The new message keeps its date, and moves to the end of its session.`,
     forget,
     fetchPrivacy: () => fetchPrivacy(session, message),
-    correct: isPlainText(message) ? correct : undefined,
+    correct: isPlainText(message) ? correct : undefined, // else calls or files are lost
     reply: !turn.length ? undefined : {
       ids: turn.map((next) => next.id),
       text: turn.findLast((next) => next.role === "assistant" && next.content)?.content ?? "",
@@ -102,14 +101,19 @@ export async function loadMessage(session, id) {
 }
 
 /**
- * Return whether a message is all text: a replacement would lose tool calls and attachments.
+ * Return the replies that link to a question, and those right after it that link to no other.
  *
- * @param {MessageView} message
+ * @param {MessageView} question
+ * @param {MessageView[]} later
  */
-function isPlainText({ role, original }) {
-  const { content, tool_calls: calls, function_call: call, type = "message" } = Object(original);
-  const hasOtherParts = Array.isArray(content) && content.some((part) => !/text$/.test(part?.type));
-  return role !== "tool" && type === "message" && !calls?.length && !call && !hasOtherParts;
+function selectReplies({ id, reply_to: thread }, later) {
+  let isNext = true;
+  return later.filter(({ role, original, reply_to: link }) => {
+    const isReply = role === "assistant" || role === "tool" ||
+      Object(original).content?.at?.(-1)?.type === "tool_result";
+    isNext &&= isReply && [undefined, id, thread].includes(link);
+    return isNext || (isReply && link === id);
+  });
 }
 
 /**

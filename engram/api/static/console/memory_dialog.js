@@ -120,7 +120,7 @@ function renderForm(memory, isCorrection, privacy, close) {
 
 /** @param {HTMLInputElement} checkbox */
 function renderPrivacyOffer(checkbox) {
-  const reason = h("small", {}, "It follows an erased message, which may have been private.");
+  const reason = h("small", {}, "It may answer a private message.");
   return h("label", { class: "reply" }, checkbox, h("span", {}, "Store it as private", reason));
 }
 

@@ -1,9 +1,10 @@
 // Renders messages: users in bubbles, agents without, and each tool call together with its result.
 
+import { request } from "./api.js";
 import { loadMessage } from "./editables.js";
 import { renderMarkdown } from "./markdown.js";
 import { renderMemoryActions } from "./memory_dialog.js";
-import { renderAvatar } from "./session_cache.js";
+import { getSpeaker, renderAvatar } from "./session_cache.js";
 import { h, userText } from "./dom.js";
 import { icon } from "./icons.js";
 import { renderPrivateLabel } from "./private_messages.js";
@@ -16,6 +17,7 @@ import {
   formatDay,
   formatNumber,
   formatTime,
+  truncate,
 } from "./format.js";
 
 /** @import { MessageView, SessionView } from "./answers.d.ts" */
@@ -96,11 +98,7 @@ function renderMessage(session, message, messages, position) {
   if (splitResults(message).every(isResult)) return renderToolResult(message, messages, position, attributes);
   if (!message.content && calls.length) return h("li", { class: "message tool", ...attributes }, ...callRows);
   const previous = messages[position - 1];
-  const speakers = /** @type {Record<string, string>} */ ({
-    user: message.name ?? session.user_id ?? "user",
-    assistant: session.agent_id ?? "assistant",
-  });
-  const speaker = speakers[role] ?? role;
+  const speaker = getSpeaker(session, message);
   const isSameSpeaker = previous && previous.role === role && previous.name === message.name && role !== "assistant";
   return h(
     "li",
@@ -125,9 +123,28 @@ function renderMessage(session, message, messages, position) {
         : "",
       renderMessageMenu(session, message),
     ),
+    message.reply_to && renderQuote(session, message.reply_to, messages),
     renderMarkdown(message.content || "(no text)"),
     ...callRows,
   );
+}
+
+/**
+ * @param {SessionView} session
+ * @param {string} id
+ * @param {MessageView[]} loaded
+ */
+function renderQuote(session, id, loaded) {
+  const path = ["sessions", session.session_id];
+  const line = h("small", {}, "Answers ");
+  function show(/** @type {MessageView} */ parent) {
+    const quote = [userText(getSpeaker(session, parent)), ": ", userText(truncate(parent.content))];
+    line.append(h("a", { href: linkTo(path, { m: id }) }, quote));
+  }
+  const parent = loaded.find((message) => message.id === id);
+  if (parent) show(parent);
+  else request([...path, "messages", id]).then(show, () => line.append("a message that was not found"));
+  return line;
 }
 
 /**

@@ -81,8 +81,8 @@ function renderReasonGroup(reason, items, isOpen) {
 }
 
 /** @param {OmittedItem} item */
-function renderOmittedRow({ id, session_id: session, index, excerpt, role, timestamp: at, outcome, tokens }) {
-  const content = [role ? `${role}: ` : "", userText(excerpt)];
+function renderOmittedRow({ id, session_id: session, index, excerpt, role, name, timestamp: at, outcome, tokens }) {
+  const content = [name ? userText(name) : role, (name || role) && ": ", userText(excerpt)];
   const details = [outcome === "budget" ? formatCount(tokens, "token") : "", at ? formatDate(at) : ""].filter(Boolean);
   return h(
     "li",

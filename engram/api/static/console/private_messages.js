@@ -1,4 +1,4 @@
-// The mark `private`: its label, and which messages it covers. The node's rule is in `private_exchanges.py`.
+// The mark `private`: its label, and which messages it covers. The node's rule is in `replies.py`.
 
 import { requestPages } from "./api.js";
 import { h } from "./dom.js";
@@ -18,10 +18,8 @@ export function renderPrivateLabel(...messages) {
 }
 
 /**
- * Return whether a message is private, or part of the reply to a private one.
- *
- * The mark of an erased message still covers its reply. The history has a deletion in the place of that message, but
- * not its mark, so the result is then "unknown".
+ * Return whether a message is private, or replies to a private one. It is "unknown" if a mark may reach it through a
+ * thread or another reply, or from an erased message: the history has that deletion, but not the mark.
  *
  * @param {string} session
  * @param {MessageView} message
@@ -30,18 +28,43 @@ export function renderPrivateLabel(...messages) {
 export async function fetchPrivacy(session, message) {
   if (message.private) return "private";
   if (message.role === "system" || hasUserText({ ...message, text: message.content })) return "ordinary";
+  const links = new Set([message.reply_to].filter(Boolean));
   let isBeforeMessage = false;
-  let followsErasure = false;
+  let precedesQuestion = false;
+  let isInExchange = true;
+  let isInDoubt = false;
   const pages = requestPages(["sessions", session, "history"], HISTORY_PARAMETERS);
   for await (const { events } of /** @type {AsyncGenerator<EventHistory>} */ (pages)) {
     for (const event of events) {
-      if (!isBeforeMessage) isBeforeMessage = event.message_id === message.id;
-      else if (event.private) return "private";
-      else if (event.type === "MessageDeleted") followsErasure = true;
-      else if (hasUserText(event)) return followsErasure ? "unknown" : "ordinary";
+      const { message_id: id, role } = event;
+      if (!isBeforeMessage) {
+        isBeforeMessage = id === message.id;
+        continue;
+      }
+      const link = Object(event.original).reply_to;
+      const isAnswer = role === "assistant" && event.text && isPlainText(event, /(text|thinking)$/);
+      if (isAnswer && precedesQuestion) isInExchange = false;
+      if (role !== "system") precedesQuestion = hasUserText(event);
+      if (event.private && (message.reply_to ? id === message.reply_to : isInExchange)) return "private";
+      if (links.delete(id) || links.has(link) || isInExchange) {
+        isInDoubt ||= event.private || event.type === "MessageDeleted";
+        if (link && !hasUserText(event)) links.add(link);
+      }
     }
+    if (!isInExchange && !links.size) break;
   }
-  return followsErasure || !isBeforeMessage ? "unknown" : "ordinary";
+  return isInDoubt || !isBeforeMessage ? "unknown" : "ordinary";
+}
+
+/**
+ * Return whether a message has no tool call, and only parts of the given types.
+ *
+ * @param {{ role?: string, original?: unknown }} message
+ */
+export function isPlainText({ role, original }, types = /text$/) {
+  const { content, tool_calls: calls, function_call: call, type = "message" } = Object(original);
+  const hasOtherParts = Array.isArray(content) && content.some((part) => !types.test(part?.type));
+  return role !== "tool" && type === "message" && !calls?.length && !call && !hasOtherParts;
 }
 
 /**

@@ -135,3 +135,12 @@ export function renderAvatar(id, kind = "user") {
 export function renderToolAvatar() {
   return h("span", { class: "face tool", "aria-hidden": "true" }, icon("tool"));
 }
+
+/**
+ * @param {SessionView} session
+ * @param {{ role: string, name?: string | null }} message
+ */
+export function getSpeaker(session, { role, name }) {
+  if (role === "user") return name ?? session.user_id ?? role;
+  return role === "assistant" ? name ?? session.agent_id ?? role : role;
+}
