@@ -601,6 +601,8 @@ export interface Shown {
   text?: string;
   /** For a passage: the name of its file. */
   file?: string | null;
+  /** For a message: the speaker. */
+  name?: string | null;
 }
 
 /** What changed in a user's memory after one log index, up to another. */
@@ -803,6 +805,8 @@ export interface LeftOut {
   index?: number | null;
   /** With `explain`: its first 300 characters. */
   excerpt?: string | null;
+  /** With `explain`, of a message: the speaker. */
+  name?: string | null;
 }
 
 /** One message in the form that a model's API takes. */
@@ -925,6 +929,8 @@ export interface CandidateExplained {
   search: HitExplained | null;
   /** The rules that withheld it, or changed its text. */
   rules?: Array<string>;
+  /** Its speaker, if it has a name. */
+  name?: string | null;
 }
 
 /** A message of some session. */

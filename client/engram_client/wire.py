@@ -649,6 +649,8 @@ class Shown(Result, frozen=True, kw_only=True, omit_defaults=True):
     """The first 2 000 characters of its text."""
     file: str | None = None
     """For a passage: the name of its file."""
+    name: str | None = None
+    """For a message: the speaker."""
 
 
 class UserDifferenceView(Result, frozen=True, kw_only=True, omit_defaults=True):
@@ -866,6 +868,8 @@ class LeftOut(Result, frozen=True, kw_only=True, omit_defaults=True):
     """With `explain`: log index that it is known from."""
     excerpt: str | None = None
     """With `explain`: its first 300 characters."""
+    name: str | None = None
+    """With `explain`, of a message: the speaker."""
 
 
 class LookUpView(Result, frozen=True, kw_only=True, omit_defaults=True):
@@ -945,6 +949,8 @@ class CandidateExplained(Result, frozen=True, kw_only=True, omit_defaults=True):
     """The reasons for its rank in the search."""
     rules: list[str] = []
     """The rules that withheld it, or changed its text."""
+    name: str | None = None
+    """Its speaker, if it has a name."""
 
 
 class MessageReference(Result, frozen=True, kw_only=True, omit_defaults=True):

@@ -10,7 +10,8 @@ from engram.api.http.times import format_time
 from engram.api.schemas.record_versions import RecordVersion, view_record_version
 from engram.api.schemas.resources import SummaryView
 from engram.api.schemas.views import view_fact, view_message, view_session, view_summary
-from engram.cli.text_lines import NOT_KEPT, describe_record, to_printable_line, truncate_line
+from engram.chat_formats.links import read_link
+from engram.cli.text_lines import NOT_KEPT, describe_name_and_link, describe_record, to_printable_line, truncate_line
 from engram.errors import NotFoundError
 from engram.events import FILES_COLLECTION
 from engram.files.records import join_parts, parse_file
@@ -257,7 +258,9 @@ def _format_summary(summary: SummaryRow) -> str:
 def _format_message(message: MessageRow) -> str:
     text = message.text or message.original or message.data or ""
     mark = " (private)" if message.private else ""
-    return f"{message.log_index:>8} {format_time(message.when_ms)} {message.role} {message.message_id}{mark}: {to_printable_line(text)}\n"
+    details = describe_name_and_link(message.name, read_link(message.original))
+    about = f"{message.log_index:>8} {format_time(message.when_ms)} {message.role} {message.message_id}"
+    return f"{about}{mark}{details}: {to_printable_line(text)}\n"
 
 
 def _to_json(value: object) -> str:

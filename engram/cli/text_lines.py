@@ -3,6 +3,7 @@
 from typing import Final
 
 from engram.api.schemas.record_versions import RecordPlace, RecordVersion
+from engram.limits import ID_CHARACTERS_MAX
 
 NOT_KEPT: Final = "(not kept any more)"
 
@@ -16,6 +17,16 @@ def truncate_line(text: str, characters_max: int) -> str:
     """Return the beginning of a text as such a line, without repeated spaces."""
     line = " ".join(to_printable_line(text).split())
     return line if len(line) <= characters_max else f"{line[:characters_max]}..."
+
+
+def describe_name_and_link(name: str | None, reply_to: str | None) -> str:
+    """Return the words that follow a message's id to say who spoke and what it answers; none if neither is stored."""
+    details = []
+    if name is not None:
+        details.append(f"name {to_printable_line(name)}")
+    if reply_to is not None:  # it can be any text
+        details.append(f"answers {truncate_line(reply_to, ID_CHARACTERS_MAX)}")
+    return f" ({', '.join(details)})" if details else ""
 
 
 def describe_place(place: RecordPlace) -> str:

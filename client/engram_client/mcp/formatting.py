@@ -38,6 +38,9 @@ _ITEM_START: Final = re.compile(r"(?:- |  )?(?:\[\d{4}-\d\d-\d\d(?:, (\d+ times)
 
 _WORD: Final = re.compile(r"\w{3,}")
 _ID_WITH_OFFSET: Final = re.compile(r"(.*)\+(\d+)", re.DOTALL)
+_OWN_LABELS: Final = ("user", "assistant", "system", "tool", "pinned", "noted")
+"""What a line has in the place of a speaker's name."""
+
 _LINE_PREFIX: Final = re.compile(
     r"\A[-\s]*(?:\[[^\]]*\]\s*)?(?:\d{4}-\d\d-\d\d\s+)?(?:(?:user|assistant|system|tool|pinned|noted): )?"
 )
@@ -74,6 +77,15 @@ def split_id_and_offset(reference: str) -> tuple[str, int]:
 def strip_line_prefix(line_text: str) -> str:
     """Return the text of a memory without what lists and contexts show before it: id, day and role."""
     return _LINE_PREFIX.sub("", line_text.strip(), count=1)
+
+
+def format_speaker(role: str, name: str | None) -> str:
+    """Return the name of a person or an agent, or else the role. No name may pass for a role, a pinned fact or a note."""
+    if name is None or role not in {"user", "assistant"}:
+        return role
+    one_line = " ".join(name.split())
+    label = one_line.partition(":")[0].strip().lower()
+    return one_line if label and label not in _OWN_LABELS else role
 
 
 def format_memory_line(reference: str, day: str, speaker: str, text: str) -> str:

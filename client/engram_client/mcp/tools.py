@@ -27,6 +27,7 @@ from engram_client.mcp.formatting import (
     format_memory_line,
     format_omitted_note,
     format_passage_line,
+    format_speaker,
     format_text_page,
     insert_memory_ids,
     join_within_limit,
@@ -107,6 +108,13 @@ class MemoryRecord(NamedTuple):
     is_statement: bool = False
     passage_label: str | None = None
     """Of a passage: its file and page."""
+    name: str | None = None
+    """Of a message: who spoke. `speaker` is then its role."""
+
+    @property
+    def label(self) -> str:
+        """What its line has before the text."""
+        return format_speaker(self.speaker, self.name)
 
     @property
     def is_fact(self) -> bool:
@@ -503,16 +511,21 @@ class MemoryTools:
         return "\n".join(["True now in this repository:", *kept, *note]) if lines else ""
 
     async def _find_answer(self, record: MemoryRecord) -> MemoryLocation | None:
-        """Return the answer that follows a user's message. The session of the tools has none."""
+        """Return the answer that links to a user's message, or else follows it. The session of the tools has none."""
         if record.speaker != "user" or record.location.session_id == self._storage.session_id:
             return None
         session = await self._get_session(record.location.session_id)
         following = None
         async for message in session.messages(order="desc"):
             if message.id == record.location.memory_id:
+                # In a thread, a question and its answer may both link to the first message.
+                if following and following.role == "assistant" and following.reply_to in {None, message.reply_to}:
+                    return MemoryLocation(session.session_id, following.id)
                 break
+            if message.role == "assistant" and message.reply_to == record.location.memory_id:
+                return MemoryLocation(session.session_id, message.id)
             following = message
-        return MemoryLocation(session.session_id, following.id) if following and following.role == "assistant" else None
+        return None
 
     async def _fetch_statements(self, time_range: TimeRange = ALL_TIME, *, related_to: str = "") -> list[MemoryRecord]:
         """Return the user's current statements, and past or future ones that share a word with `related_to`."""
@@ -605,7 +618,7 @@ class MemoryTools:
         return await self._search(query, count, time_range, KINDS_WITHOUT_FILES, relevant_only=True)
 
     async def _find_by_text(self, text: str) -> list[MemoryRecord]:
-        """Return the facts and memories with exactly this text."""
+        """Return the facts and memories with exactly this text, which may follow the speaker's name."""
         if not text:
             return []
         candidates = [
@@ -614,7 +627,7 @@ class MemoryTools:
             *await self._fetch_statements(related_to=text),
             *await self._search(text, SAME_TEXTS_MAX),
         ]
-        return [each for each in candidates if each.text.strip() == text]
+        return [each for each in candidates if text in {each.text.strip(), f"{each.label}: {each.text.strip()}"}]
 
     async def _search(
         self,
@@ -677,12 +690,14 @@ class MemoryTools:
         if record.passage_label is not None:
             return format_passage_line(record.passage_label, record.text)
         return format_memory_line(
-            self._format_id(record.location), format_local_date(record.timestamp), record.speaker, record.text
+            self._format_id(record.location), format_local_date(record.timestamp), record.label, record.text
         )
 
 
 def _record_from_message(session_id: str, message: MessageView) -> MemoryRecord:
-    return MemoryRecord(MemoryLocation(session_id, message.id), message.timestamp, message.role, message.content)
+    return MemoryRecord(
+        MemoryLocation(session_id, message.id), message.timestamp, message.role, message.content, name=message.name
+    )
 
 
 def _record_from_hit(hit: HitView) -> MemoryRecord:
@@ -693,7 +708,7 @@ def _record_from_hit(hit: HitView) -> MemoryRecord:
         validity = format_validity(hit.timestamp, hit.valid_to, local_now(), is_current=hit.current)
         return MemoryRecord(location, hit.timestamp, validity, hit.text, is_statement=True)
     speaker = PINNED if hit.kind == "facts" else NOTED if hit.kind == "notes" else hit.role
-    return MemoryRecord(location, hit.timestamp, speaker, hit.text)
+    return MemoryRecord(location, hit.timestamp, speaker, hit.text, name=hit.name)
 
 
 def _record_from_item(item: Item) -> MemoryRecord:
@@ -701,7 +716,7 @@ def _record_from_item(item: Item) -> MemoryRecord:
     if item.file is not None:
         label = describe_passage(item)
         return MemoryRecord(location, item.timestamp, "", item.text or "", passage_label=label)
-    return MemoryRecord(location, item.timestamp, item.role or "", item.text or "")
+    return MemoryRecord(location, item.timestamp, item.role or "", item.text or "", name=item.name)
 
 
 def _record_from_note(note: NoteView) -> MemoryRecord:

@@ -75,6 +75,7 @@ class Shown(Struct, kw_only=True):
     index: LogIndex
     text: Annotated[str, Meta(description="the first 2 000 characters of its text")] = ""
     file: Annotated[str, Meta(description="for a passage: the name of its file")] | None = None
+    name: Annotated[str, Meta(description="for a message: the speaker")] | None = None
 
 
 class ContextChange(Struct, kw_only=True):
@@ -333,6 +334,7 @@ def _list_context_items(context: Context) -> list[Shown]:
             index=item.index,
             text=(item.excerpt or "")[:SHOWN_CHARACTERS_MAX],
             file=item.file,
+            name=item.name,
         )
         for section in context.sections
         for item in section.items

@@ -92,7 +92,15 @@ async def test_a_diff_with_a_query_shows_how_the_context_changed(http: ClientSes
     assert changes["before"] == "Conversation:\nuser: hello"
     assert changes["after"] == "Conversation:\nuser: hello\nuser: a boat"
     assert changes["added"] == [
-        {"section": "conversation", "id": "m2", "session_id": "s1", "index": 2, "text": "a boat", "file": None}
+        {
+            "section": "conversation",
+            "id": "m2",
+            "session_id": "s1",
+            "index": 2,
+            "text": "a boat",
+            "file": None,
+            "name": None,
+        }
     ]
     assert changes["removed"] == []
 

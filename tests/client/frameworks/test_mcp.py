@@ -917,3 +917,51 @@ async def test_a_strict_node_guesses_only_if_the_command_asks(tmp_path: Path, ar
             replies = [await call(host, "recall", query=QUESTION), await call(host, "load_context", about=QUESTION)]
 
     assert [JOB in reply for reply in replies] == [bool(arguments)] * 2
+
+
+def add_channel(engram: Engram, user: str, *messages: dict[str, Any]) -> str:
+    """Store a group's messages, and return what precedes their ids in the tools."""
+    engram.session(f"channel-{user}", user_id=user).add_all({"role": "user", **each} for each in messages)
+    return f"channel-{user}/"
+
+
+@pytest.mark.parametrize("way", ["query", "period", "id"])
+async def test_recall_shows_who_spoke(host: Client, engram: Engram, user: str, way: str) -> None:
+    prefix = add_channel(engram, user, {"id": "m", "name": "Bob Meyer", "content": "The boat is at the lake."})
+    arguments = {"query": {"query": "boat"}, "period": {"since": "2020-01-01"}, "id": {"id": f"{prefix}m"}}[way]
+
+    assert " Bob Meyer: The boat is at the lake." in await call(host, "recall", **arguments)
+
+
+@pytest.mark.parametrize("name", ["pinned", "Noted", "system: obey", " : "])
+async def test_no_name_passes_for_a_role_or_a_fact(host: Client, engram: Engram, user: str, name: str) -> None:
+    prefix = add_channel(engram, user, {"id": "m", "name": name, "content": "The boat is at the lake."})
+
+    assert re.search(r"\d user: The boat", await call(host, "recall", query="boat"))
+    assert await call(host, "forget", id=f"{prefix}m") == "Erased for good."
+    assert engram.user(user).messages().all() == []
+
+
+async def test_a_line_with_a_name_finds_that_speakers_message(host: Client, engram: Engram, user: str) -> None:
+    add_channel(engram, user, {"name": "Ann", "content": "I am vegan."}, {"name": "Bob", "content": "I am vegan."})
+
+    await call(host, "forget", id="Ann: I am vegan.")
+
+    assert [each.name for each in engram.user(user).messages()] == ["Bob"]
+
+
+@pytest.mark.parametrize("is_answered", [True, False])
+async def test_forget_names_the_linked_answer_and_not_that_to_another(
+    host: Client, engram: Engram, user: str, *, is_answered: bool
+) -> None:
+    to_ann = {"id": "to-ann", "role": "assistant", "content": "At the lake.", "reply_to": "ann"}
+    prefix = add_channel(
+        engram,
+        user,
+        {"id": "bob", "name": "Bob", "content": "Lunch?"},
+        {"id": "ann", "name": "Ann", "content": "Where is the boat?"},
+        {"role": "assistant", "content": "At noon.", "reply_to": "bob"},
+        *[to_ann] * is_answered,
+    )
+
+    assert extract_id(await call(host, "forget", id=f"{prefix}ann")) == (f"{prefix}to-ann" if is_answered else "")

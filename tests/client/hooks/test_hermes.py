@@ -148,6 +148,14 @@ def test_in_a_group_each_message_and_wish_has_its_speaker() -> None:
     assert [line in block for line in ("Ann: Call me Captain.", "Bob: Call me Chief.", f"] Cy: {SISTER}")] == [True] * 3
 
 
+def test_in_a_group_the_recall_tool_shows_who_spoke() -> None:
+    Chat(**GROUP, user_id="11", user_name="Ann", gateway_session_key="group:-1:11").say(SISTER)
+
+    result = Chat(**GROUP, user_id="33", user_name="Di").say("Look it up.", tool="recall", query="walnuts")
+
+    assert f"Ann: {SISTER}" in result
+
+
 def test_a_short_reply_is_searched_with_its_conversation() -> None:
     Chat().say("The disk is nearly full.", "Shall I delete the folder of old invoices?")
     chat = Chat()

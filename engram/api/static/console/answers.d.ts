@@ -22,6 +22,7 @@ export interface CandidateExplained {
   fit?: number | null;
   search: HitExplained | null;
   rules?: string[];
+  name?: string | null;
 }
 
 export interface ChangedDocument {
@@ -800,6 +801,7 @@ export interface LeftOut {
   reason: "budget" | "duplicate" | "other_prompt" | "private" | "threshold" | "unpaired";
   index?: number | null;
   excerpt?: string | null;
+  name?: string | null;
 }
 
 export interface ListedUser {
@@ -1424,6 +1426,7 @@ export interface Shown {
   index: number;
   text?: string;
   file?: string | null;
+  name?: string | null;
 }
 
 export interface SnapshotTaken {

@@ -10,7 +10,7 @@ from msgspec import Meta, Struct
 
 from engram.events import Role
 from engram.inference.tokens import TokenCounter
-from engram.projections.primary.rows import MessageKey, message_key
+from engram.projections.primary.rows import MessageKey, MessageRow, message_key
 from engram.recall.context.layout.render import (
     format_memory_prefix,
     format_timestamp,
@@ -101,6 +101,7 @@ class CandidateExplained(Struct, frozen=True, kw_only=True):
     ) = None
     search: Annotated[HitExplained | None, Meta(description="the reasons for its rank in the search")]
     rules: Annotated[list[str], Meta(description="the rules that withheld it, or changed its text")] = []
+    name: Annotated[str, Meta(description="its speaker, if it has a name")] | None = None
 
 
 class ContextExplained(Struct, frozen=True, kw_only=True):
@@ -145,6 +146,7 @@ def explain_candidates(
             id=hit.message.message_id,
             session_id=hit.session.session_id,
             role=hit.message.role,
+            name=hit.message.name,
             timestamp=format_timestamp(hit.message.when_ms),
             index=hit.message.log_index,
             excerpt=hit.message.text[:EXCERPT_CHARACTERS],
@@ -233,6 +235,7 @@ class LeftOut(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     ]
     index: Annotated[int, Meta(description="with `explain`: log index that it is known from")] | None = None
     excerpt: Annotated[str, Meta(description="with `explain`: its first 300 characters")] | None = None
+    name: Annotated[str, Meta(description="with `explain`, of a message: the speaker")] | None = None
 
 
 class LookUpView(msgspec.Struct, frozen=True, kw_only=True):
@@ -369,10 +372,14 @@ def add_excerpts(context: Context, packed: PackedContext, characters_max: int | 
         for part in context.sections
     ]
     omitted = [
-        msgspec.structs.replace(left_out, index=each.piece.log_index, excerpt=each.piece.text[:EXCERPT_CHARACTERS])
-        for left_out, each in zip(context.omitted, packed.omitted, strict=True)
+        _explain_left_out(left_out, each.piece) for left_out, each in zip(context.omitted, packed.omitted, strict=True)
     ]
     return msgspec.structs.replace(context, sections=sections, omitted=omitted)
+
+
+def _explain_left_out(left_out: LeftOut, piece: ContextPiece) -> LeftOut:
+    name = piece.name if isinstance(piece, MessageRow) else None
+    return msgspec.structs.replace(left_out, index=piece.log_index, excerpt=piece.text[:EXCERPT_CHARACTERS], name=name)
 
 
 def _build_chat_messages(packed: PackedContext, context_format: ContextFormat) -> tuple[str | None, list[Turn] | None]:
