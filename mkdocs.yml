@@ -61,6 +61,7 @@ nav:
       - chat.md
       - privacy.md
       - users.md
+      - groups.md
       - files.md
       - imports.md
       - learning.md

@@ -183,8 +183,10 @@ class TestPages:
         texts = [page.read_text(encoding="utf-8") for page in DOCS.glob("*.md")]
         written = [text for text in texts if not text.startswith(BANNER)]
 
-        assert len(written) <= 30
-        assert sum(len(text.split()) for text in written) <= 30_000
+        prose = [re.sub(r"(?ms)^```.*?^```$", "", text) for text in written]
+
+        assert len(written) <= 31
+        assert sum(len(text.split()) for text in prose) <= 27_000
 
     @pytest.mark.parametrize("page", PAGES_OUTSIDE_SITE, ids=lambda page: page.relative_to(PROJECT).as_posix())
     def test_links_outside_the_site_resolve(self, page: Path) -> None:

@@ -184,6 +184,10 @@ GOLDEN: dict[str, tuple[Event, str]] = {
         MessageDeleted(session_id="s", at_ms=1, message_id="m", private=True),
         "127a61a975aa877cb0d8d696f4987752ab43ca97f75b399e5fc947b5edaf6d91",
     ),
+    "message_deleted_answer": (
+        MessageDeleted(session_id="s", at_ms=1, message_id="m", answer=True, link_hash=7),
+        "b175f53765fd76fe98c4d5a2f794218385d4b24d51b4ee1d973642a1c78a3e73",
+    ),
     "message_appended_reach": (
         MessageAppended(
             session_id="s",

@@ -5,6 +5,7 @@ its own, and exports, imports and older members of a cluster carry it unchanged.
 """
 
 from typing import Final
+from zlib import crc32
 
 import msgspec
 
@@ -28,3 +29,8 @@ def read_link(original: str | None) -> str | None:
         return _decoder.decode(original).reply_to or None
     except msgspec.ValidationError:
         return None
+
+
+def hash_link(message_id: str) -> int:
+    """Return what stands for a link after its message is erased: an app may have put anything into that field."""
+    return crc32(message_id.encode(errors="surrogatepass"))

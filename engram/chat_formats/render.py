@@ -14,6 +14,7 @@ from engram.chat_formats.anthropic_blocks import (
     list_parts,
     to_anthropic_blocks,
 )
+from engram.chat_formats.links import LINK_FIELD
 from engram.chat_formats.parse import TEXT_PLACEHOLDER, is_part_with_text
 from engram.chat_formats.responses_items import convert_chat_message, to_request_item
 from engram.chat_formats.sanitize import sanitize_message
@@ -73,9 +74,10 @@ def restore_original(original: str, text: str) -> Any:
 
 
 def restore_sanitized(row: StoredMessage) -> Message:
-    """Return a stored message as it was sent, without invalid parts. It includes `name`, which identifies the called function."""
+    """Return a stored message as it was sent, without invalid parts and its link. It includes `name`, which identifies the called function."""
     plain = {"role": row.role, "content": row.text}
     sent = plain if row.original is None else sanitize_message(restore_original(row.original, row.text)) or plain
+    sent.pop(LINK_FIELD, None)
     if row.name is not None:
         sent["name"] = row.name
     return sent

@@ -215,3 +215,16 @@ def test_a_shared_line_shows_its_owner_and_is_forgotten_there(page: Page, node: 
         page.get_by_role("dialog").get_by_role("button", name="Forget").click()
         expect(page.locator(".piece", has_text="Trips")).to_have_count(0)
         assert team.facts() == []
+
+
+def test_a_linked_answer_shows_the_prompt_for_its_own_question(page: Page, chat: Session) -> None:
+    ann, bob = chat.add("Where is my kayak?", name="Ann"), chat.add("Is it raining?", name="Bob")
+    for question, text in (bob, "It is dry."), (ann, "In the shed."):
+        chat.prompt(as_of=question.index)
+        answer = chat.add(text, role="assistant", reply_to=question)
+
+    open_screen(page, f"#/sessions/{chat.session_id}/context?for={answer.id}")
+
+    expect(page.locator(".fidelity b")).to_have_text("This is what the model got.")
+    expect(page.locator(".sheet")).to_contain_text("Where is my kayak?")
+    expect(page.locator(".sheet")).not_to_contain_text("Is it raining?")

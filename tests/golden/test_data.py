@@ -179,6 +179,20 @@ async def test_the_released_chat_of_a_team_keeps_each_reply_to_as_it_was_sent(tm
     assert links == {each["id"]: each.get("reply_to") for each in TEAM_CHAT}
 
 
+async def test_the_replies_that_a_release_leaked_to_a_team_are_hidden(tmp_path: Path) -> None:
+    Stored("5c627735").unpack("team.tar.xz", tmp_path)
+    question = {"role": "user", "content": "What is new with Ann and Cleo?", "session": {"user_id": "bob"}}
+    with ServerProcess(tmp_path, find_free_port(), {"SUMMARIZER": "off", **KEEP_VERSIONS}) as server:
+        async with aiohttp.ClientSession(server.url) as http:
+            await http.post("/sessions/bob-1/messages", json=question)
+            prompt = await http.post("/sessions/bob-1/prompt", json={"shared": ["apollo"], "explain": True})
+            found = await http.post("/users/bob/look_up", json={"query": "pregnant resign", "shared": ["apollo"]})
+            shown = await prompt.text() + str((await found.json())["items"])
+
+    assert ("12 May" in shown, "Anyone for lunch?" in shown) == (True, True)
+    assert ("pregnant" in shown, "resign" in shown) == (False, False)
+
+
 def read_recall_vectors(data: Path) -> list[tuple[str, bytes]]:
     """Return the vectors of the recall model, each with the name of its record; a message has none."""
     with closing(sqlite3.connect(data / "projections.db")) as connection:

@@ -1,4 +1,4 @@
-"""Python, SQL and the index agree on where a turn begins, and on how far a private mark reaches."""
+"""Python, SQL and the index agree on where a turn begins, and on which replies a mark reaches, also after erasures."""
 
 import asyncio
 from pathlib import Path
@@ -10,35 +10,55 @@ from msgspec.structs import replace
 
 from engram.events import TENANT_DEFAULT
 from engram.projections.primary import turns
-from engram.projections.primary.private_exchanges import is_in_private_exchange
+from engram.projections.primary.private_exchanges import list_marked, list_private
 from engram.projections.primary.queries import NO_LIMIT, messages_between
 from engram.projections.primary.recall_rows import recall_page
-from engram.recall.prompt.chat.hidden_turns import HiddenTurns
-from engram.recall.ranking.scope_rows import NO_ROW, build_scope_frame
+from engram.projections.primary.replies import ANSWER, NO_ROW, PERSON, SYSTEM, describe_post
+from engram.projections.state_machine.fold import RULES
+from engram.recall.index.session import OFF_THE_RECORD
+from engram.recall.ranking.scope_rows import build_scope_frame
+from engram.recall.text.pleas import asks_off_the_record
 from tests.client.agent_runs import write_step
+from tests.client.memory_tool_calls import call_tool, drop_placeholders
 from tests.client.prompts import FORMATS
-from tests.projections.histories import appended, created, open_store, scratch_folder, to_entries
+from tests.projections.histories import appended, created, deleted, open_store, scratch_folder, to_entries
 from tests.recall.conversation import build_index
 from tests.recall.prompt.chats import PICTURE, say, to_rows
 
-PRIVATE, PHOTO, ANSWER = say("My rash.") | {"private": True}, say([PICTURE]), say("I see.", "assistant")
+pytestmark = pytest.mark.slow
+
+PRIVATE, PHOTO, REPLY = say("My rash.") | {"private": True}, say([PICTURE]), say("I see.", "assistant")
+HELLO, SECRET = say("Hi."), say("Off the record, I will resign.")
 STEPS = [message for api in FORMATS for output in ("", "ok") for message in write_step(api, [("read", {}, output)])]
+CALL, RESULT = write_step("openai", [("read", {}, "ok")])
 MIXED = say([*STEPS[-1]["content"], {"type": "text", "text": "Go on."}])
-MESSAGES = st.sampled_from([PRIVATE, PHOTO, ANSWER, MIXED, say("Hi."), say("Be brief.", "system")]) | st.sampled_from(
-    STEPS
-)
+SPOKEN = [PRIVATE, PHOTO, REPLY, REPLY, HELLO, SECRET, MIXED, say("Be brief.", "system")]
 
 
-def query_session(messages, query):
+def link(message, ordinal):
+    return message if ordinal is None else message | {"reply_to": f"m{ordinal}"}
+
+
+MESSAGES = st.builds(
+    link, st.sampled_from(SPOKEN) | st.sampled_from(SPOKEN + STEPS), st.none() | st.integers(0, 8)
+)  # fmt: skip
+
+
+def query_session(messages, query, erased=(), *, as_stubs=False):
+    """With `as_stubs`, the log is folded as it is once the eraser has rewritten it. The messages are one write."""
     events = [
-        replace(appended(f"m{row.ordinal}", row.text, role=row.role, private=sent is PRIVATE), original=row.original)
+        replace(appended(f"m{row.ordinal}", row.text, role=row.role, private="private" in sent), original=row.original)
         for sent, row in zip(messages, to_rows(messages), strict=True)
     ]
+    deletions = [deleted(f"m{ordinal}") for ordinal in erased if ordinal < len(events)]
+    for deletion in deletions if as_stubs else ():
+        ordinal = int(deletion.message_id[1:])
+        events[ordinal] = RULES[type(deletion)].build_deletion_stub(events[ordinal], deletion.message_id)
 
     async def run(folder):
         store = await open_store(folder)
         try:
-            await store.apply(to_entries([created(), *events]))
+            await store.apply(to_entries([created(), events, *deletions]))
             key = (await store.session("s", TENANT_DEFAULT)).session_key
             return await store.run_query(
                 lambda connection: query(connection, key, messages_between(connection, key, 0, len(events), NO_LIMIT))
@@ -50,35 +70,107 @@ def query_session(messages, query):
         return asyncio.run(run(Path(folder)))
 
 
-def list_private(connection, _key, rows):
-    return [row.ordinal for row in rows if is_in_private_exchange(connection, row)]
+def list_all_private(connection, key, _rows):
+    return list_private(connection, key, range(2**31))
+
+
+def list_private_plainly(rows):
+    """The rules as the manual has them, one message at a time. Only people's messages have a mark here."""
+    private, links, calls = {}, {}, {}
+    states = {}  # of the chat and of each thread: whether its exchange has a mark, and whether it is answered
+    for row in rows:
+        post = describe_post(row)
+        call = calls.get(min(post.results, default=None))
+        parent = links[post.message_id] = post.link if post.link in private else links.get(call)
+        for key in {None, parent}:
+            has_mark, is_answered = states.get(key, (False, False))
+            states[key] = has_mark and not (post.kind == PERSON and is_answered), is_answered
+        is_private = row.private or (post.is_reply and (states[parent][0] or private.get(parent) or private.get(call)))
+        for key in {None, parent} if post.kind != SYSTEM else ():
+            states[key] = states[key][0] or bool(is_private), post.kind == ANSWER
+        private[post.message_id] = bool(is_private)
+        calls.update(dict.fromkeys(post.calls, post.message_id))
+    return [row.ordinal for row in rows if private[row.message_id]]
+
+
+def compare_pages(connection, key, rows):
+    """Return the private ordinals. Each is decided alike by itself, from as little of the session as that needs."""
+    private = list_all_private(connection, key, rows)
+    assert [
+        each for row in rows for each in list_private(connection, key, range(row.ordinal, row.ordinal + 1))
+    ] == private
+    return private
 
 
 def compare(connection, key, rows):
     ordinals = range(len(rows))
     assert turns.list_turn_starts(connection, key, ordinals) == turns.find_turn_starts(rows)
-
-    hidden = HiddenTurns(
-        [row.ordinal for row in rows if row.private], turns.list_exchange_starts(connection, key, ordinals)
-    )
-    assert [row.ordinal for row in rows if row.ordinal in hidden and row.role != "system"] == list_private(
-        connection, key, rows
-    )
+    assert compare_pages(connection, key, rows) == list_private_plainly(rows)
 
     indexed = recall_page(connection, key, 0, len(rows))
-    for row, request in zip(indexed, build_scope_frame([build_index(indexed)]).requests, strict=True):
+    assert indexed == [row for first in ordinals for row in recall_page(connection, key, first, first + 1)]
+    frame = build_scope_frame([build_index(indexed)])
+    for row, request in zip(indexed, frame.requests, strict=True):
         assert (request != NO_ROW and indexed[request] is row) == turns.is_request(row)
-        assert row.role != "assistant" or (request != NO_ROW and indexed[request].private) == row.private
+        assert request == NO_ROW or row.role == "system" or row.private or not indexed[request].private
+    if len(indexed) == len(rows):  # else the index knows less
+        off_the_record = list_marked(connection, key, ordinals, asks_off_the_record, counts_erased=False)
+        assert set(off_the_record) <= {
+            row.ordinal for row in rows if frame.exchange_flags[row.ordinal] & OFF_THE_RECORD
+        }
 
 
-@pytest.mark.slow
-@given(st.lists(MESSAGES, max_size=12))
-@example([PRIVATE, ANSWER, PHOTO, ANSWER])
+@given(st.lists(MESSAGES, max_size=14))
+@example([PRIVATE, REPLY, PHOTO, REPLY])
+@example([SECRET, HELLO, link(CALL, 1), HELLO, REPLY, HELLO, RESULT, REPLY])
 def test_all_definitions_agree(messages):
-    query_session([ANSWER, *messages], compare)
+    query_session([REPLY, *messages], compare)
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize(("between", "count"), [([ANSWER], 2), ([], 3), (STEPS[:2], 5)], ids=["answer", "none", "step"])
-def test_a_photo_ends_a_private_exchange_only_after_the_answer(between, count):
-    assert query_session([PRIVATE, *between, PHOTO, ANSWER], list_private) == list(range(count))
+@given(st.lists(MESSAGES, max_size=14), st.sets(st.integers(0, 14), max_size=4))
+def test_a_rewritten_log_hides_the_same_replies(messages, erased):
+    chat = [REPLY, *messages]
+
+    assert query_session(chat, compare_pages, erased, as_stubs=True) == query_session(chat, compare_pages, erased)
+
+
+@pytest.mark.parametrize(
+    ("messages", "erased", "private"),
+    [
+        ([PRIVATE, REPLY, PHOTO, REPLY], (), [0, 1]),
+        ([PRIVATE, PHOTO, REPLY], (), [0, 2]),
+        ([PRIVATE, HELLO, REPLY, HELLO, REPLY], (), [0, 2]),
+        ([PRIVATE, HELLO, link(REPLY, 1), HELLO, link(REPLY, 0)], (), [0, 4]),
+        ([PRIVATE, CALL, HELLO, REPLY, HELLO, RESULT, REPLY], (), [0, 1, 3, 5, 6]),
+        ([HELLO, REPLY, link(PRIVATE, 0), link(REPLY, 0), link(HELLO, 0), link(REPLY, 0)], (), [2, 3]),
+        ([PRIVATE, link(HELLO, 0), link(REPLY, 1)], (), [0]),
+        ([PRIVATE, HELLO, link(REPLY, 9)], (), [0, 2]),
+        ([PRIVATE, HELLO, REPLY | {"reply_to": {"id": "m1"}}], (), [0, 2]),
+        ([HELLO, CALL, RESULT | {"private": True}, link(REPLY, 0), HELLO, link(REPLY, 4)], (), [2, 3]),
+        ([say("Rules.", "system") | {"private": True}, HELLO, REPLY], (), [0]),
+        ([PRIVATE, HELLO, REPLY], [0, 1], [2]),
+        ([PRIVATE, HELLO, REPLY, HELLO, REPLY], [0, 2], []),
+        ([PRIVATE, HELLO, REPLY, HELLO, link(REPLY, 0)], [0], [2, 4]),
+        ([HELLO, link(PRIVATE, 0), link(REPLY, 0)], [1], [2]),
+        ([PRIVATE, link(REPLY, 0), HELLO, link(REPLY, 1)], [1], [0, 3]),
+    ],
+    ids=[
+        "a photo after the answer", "a photo before it", "a colleague in between", "links", "a late result",
+        "a thread that links to its first message", "a colleague's reply", "a link to nothing", "a link of another form",
+        "a private result", "the app's words", "an erased question", "an erased exchange", "a link to an erased question",
+        "an erased question in a thread", "a link to an erased answer",
+    ],
+)  # fmt: skip
+@pytest.mark.parametrize("as_stubs", [False, True])
+def test_a_mark_reaches_its_replies(messages, erased, private, as_stubs):
+    assert query_session(messages, compare_pages, erased, as_stubs=as_stubs) == private
+
+
+@pytest.mark.parametrize("api", FORMATS)
+def test_words_before_a_look_up_are_no_answer(api):
+    step = drop_placeholders(write_step(api, [call_tool(query="notice")], "Let me look."))
+
+    def read_last_flags(connection, key, rows):
+        return build_scope_frame([build_index(recall_page(connection, key, 0, len(rows)))]).exchange_flags[-1]
+
+    assert query_session([SECRET, *step, HELLO, REPLY], read_last_flags) & OFF_THE_RECORD

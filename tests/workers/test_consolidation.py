@@ -633,6 +633,15 @@ async def test_a_private_exchange_is_left_out_also_where_it_spans_two_summaries(
     assert await summarize_now(rig, resummarize=True) == [EMPTY_SUMMARY, "next answer"]
 
 
+@pytest.mark.parametrize("question", ["secret", "Off the record, I will resign."])
+async def test_a_reply_stays_out_of_the_next_summary_although_a_colleague_wrote_first(rig: Rig, question: str) -> None:
+    await add_turns(rig, f"user:{question}", "user:lunch", "assistant:echo", "user:next", "user:more", "user:last")
+    await summarize_now(rig)
+    await rig.add_messages(WINDOW)
+
+    assert await summarize_now(rig) == ["lunch", "next more last"]
+
+
 async def test_the_reply_stays_out_of_the_summary_after_the_private_message_is_forgotten(rig: Rig) -> None:
     await add_turns(rig, "user:first", "assistant:answer", "user:secret", "system:rule", "assistant:echo")
     await rig.add_messages(WINDOW)

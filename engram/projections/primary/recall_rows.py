@@ -1,13 +1,15 @@
-"""Reads messages as a recall index needs them: there, the reply to a private message has the mark, too."""
+"""Reads messages as a recall index needs them: there, a link is an ordinal, and the reply to a private message has the mark, too."""
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from typing import Final
 
+from engram.chat_formats.links import read_link
 from engram.chat_formats.look_ups import list_app_calls
 from engram.disk.database import Connection
 from engram.projections.primary import queries
-from engram.projections.primary.private_exchanges import mark_private_replies
+from engram.projections.primary.private_exchanges import find_ordinal, mark_private_replies
 from engram.projections.primary.rows import MessageRow, RecallDelta
+from engram.projections.primary.turns import find_answers
 
 ORDINAL_END: Final = 2**62
 
@@ -20,8 +22,23 @@ def is_indexed(message: MessageRow) -> bool:
 def recall_page(connection: Connection, session_key: int, first: int, end: int) -> list[MessageRow]:
     """Return the messages with the ordinals [first, end), except for those without a text or a call."""
     with queries.snapshot(connection):
-        messages = queries.messages_between(connection, session_key, first, end, queries.NO_LIMIT)
-        return mark_private_replies(connection, session_key, list(filter(is_indexed, messages)))
+        messages = queries.messages_between(connection, session_key, first, end + 1, queries.NO_LIMIT)
+        if any(message.original for message in messages):  # the next message may show that one was no answer
+            messages = [_resolve_link(connection, message) for message in _mark_steps(messages)]
+        indexed = [message for message in messages if message.ordinal < end and is_indexed(message)]
+        return mark_private_replies(connection, session_key, indexed)
+
+
+def _mark_steps(messages: Sequence[MessageRow]) -> Iterator[MessageRow]:
+    answers = set(find_answers(messages))
+    for position, message in enumerate(messages):
+        yield message._replace(is_step=True) if message.role == "assistant" and position not in answers else message
+
+
+def _resolve_link(connection: Connection, message: MessageRow) -> MessageRow:
+    link = read_link(message.original)
+    parent = None if link is None else find_ordinal(connection, message.session_key, link)
+    return message if parent is None or parent >= message.ordinal else message._replace(parent_ordinal=parent)
 
 
 def recall_delta(connection: Connection, session_key: int, *, next_ordinal: int, vectors_index: int) -> RecallDelta:

@@ -29,13 +29,6 @@ CASE WHEN role = 'user' AND tokens = 0 THEN EXISTS (
 """
 """`is_request` as an SQL condition on a row of `messages`."""
 
-STARTS_EXCHANGE_SQL: Final = f"""
-{IS_REQUEST_SQL} AND (tokens > 0 OR 'assistant' = (
-  SELECT m.role FROM messages m WHERE m.session_key = messages.session_key AND m.ordinal = messages.ordinal - 1
-))
-"""
-"""The requests that end a private exchange. A picture right after the user's words, or after a result, belongs to those."""
-
 _NAMES_TOOL: Final = """
 role = 'assistant' AND EXISTS (
   SELECT 1 FROM contents c, json_each(?) tool WHERE c.slot = messages.slot
@@ -95,11 +88,6 @@ def find_turn_starts(messages: Sequence[MessageRow]) -> list[int]:
 def list_requests(connection: Connection, session_key: int, ordinals: range) -> list[int]:
     """Return the ordinals of the user's requests."""
     return _list_ordinals(connection, session_key, ordinals, IS_REQUEST_SQL)
-
-
-def list_exchange_starts(connection: Connection, session_key: int, ordinals: range) -> list[int]:
-    """Return the ordinals up to which a private mark reaches."""
-    return _list_ordinals(connection, session_key, ordinals, STARTS_EXCHANGE_SQL)
 
 
 def list_system_messages(connection: Connection, session_key: int, ordinals: range) -> list[int]:

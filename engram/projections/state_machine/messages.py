@@ -4,10 +4,11 @@ A message id cannot be reused within its session: deleting the message leaves a 
 """
 
 from collections.abc import Iterable, Mapping
-from typing import Any, TypeVar
+from typing import Any, Final, TypeVar
 
 from engram.chat_formats.compare import has_same_calls_and_media, is_same_json
-from engram.events import Event, MessageAppended, MessageDeleted, MessageEmbedded, WorkAbandoned, has_private_mark
+from engram.chat_formats.links import hash_link, read_link
+from engram.events import Event, MessageAppended, MessageDeleted, MessageEmbedded, WorkAbandoned
 from engram.limits import check_chunks, check_id, check_message
 from engram.projections.state_machine import records, summaries
 from engram.projections.state_machine.erasures import Erasure, ErasureKind, message_trace_subject
@@ -26,12 +27,16 @@ from engram.projections.state_machine.state import (
     EMBEDDING_DONE,
     EMBEDDING_PENDING,
     BatchState,
+    ErasedMessage,
     MessageState,
     Outcome,
     SessionState,
     VectorWrite,
     Verdict,
 )
+
+_STEP_HINTS: Final = ('_call"', '"tool_calls":[{', 'tool_use"', '"pause_turn"', '"compaction"')
+"""The JSON of a reply that calls a tool, or is paused, has one of these."""
 
 
 def utf8_size(text: str) -> int:
@@ -255,7 +260,8 @@ class _MessageDeletedRules(DeletionRules[MessageDeleted]):
         return message_trace_subject(event.message_id)
 
     def build_deletion_stub(self, event: Event, subject: str) -> MessageDeleted:
-        return MessageDeleted(**replacement_fields(event), message_id=subject, private=has_private_mark(event))
+        erased = _describe_erased(event) if isinstance(event, MessageAppended | MessageDeleted) else ErasedMessage()
+        return MessageDeleted(**replacement_fields(event), message_id=subject, **erased._asdict())
 
     def import_outcome(self, session: SessionState | None, event: MessageDeleted, deleted_at_ms: int) -> Outcome:  # noqa: ARG002
         """A message newer than the deletion stays. A repeated deletion is accepted if it is the session's latest change."""
@@ -281,21 +287,29 @@ class _MessageDeletedRules(DeletionRules[MessageDeleted]):
             return Verdict(Outcome.UNKNOWN, 0)
         message_id = event.message_id
         message = session.messages.pop(message_id, None)
-        private_ordinal = None
+        ordinal = session.next_ordinal if message is None else message.ordinal
         if message is not None:
-            private_ordinal = message.ordinal if message.private else None
             _remove_message(batch, session, message_id, message)
         elif message_id not in session.tombstones:
-            private_ordinal = session.next_ordinal if event.private else None
             session.next_ordinal += 1
         if message_id not in session.tombstones:
             session.tombstones.add(message_id)
-            session.new_tombstones[message_id] = private_ordinal
+            session.new_tombstones[message_id] = ordinal, _describe_erased(message or event)
             session.deletions += 1
         session.vectors_index = batch.log_index
         batch.mark_updated(session, event)
         batch.request_erasure(event, ErasureKind.MESSAGE, message_id, session)
         return Verdict(Outcome.UNKNOWN, 0) if message is None else Verdict(Outcome.ACCEPTED, batch.log_index)
+
+
+def _describe_erased(message: MessageState | MessageAppended | MessageDeleted) -> ErasedMessage:
+    """In doubt a reply is no answer, which only hides more. The fold must not parse a message as each version does."""
+    if isinstance(message, MessageDeleted):
+        return ErasedMessage(message.private, message.answer, message.link_hash)
+    may_go_on = any(hint in (message.original or "") for hint in _STEP_HINTS)
+    is_answer = message.role == "assistant" and bool(message.text) and not may_go_on
+    link = read_link(message.original) if is_answer or message.private else None
+    return ErasedMessage(message.private, is_answer, None if link is None else hash_link(link))
 
 
 def _remove_message(batch: BatchState, session: SessionState, message_id: str, message: MessageState) -> None:

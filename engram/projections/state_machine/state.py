@@ -67,6 +67,14 @@ EMBEDDING_PENDING: Final = 1
 EMBEDDING_ABANDONED: Final = 2
 
 
+class ErasedMessage(NamedTuple):
+    """What decides whether the replies around an erased message are private; the fields of `MessageDeleted`."""
+
+    private: bool = False
+    answer: bool = False
+    link_hash: int | None = None
+
+
 class MessageState:
     """A message as the fold sees it; it may change the fields after `at_ms`."""
 
@@ -229,8 +237,8 @@ class SessionState:
         self.new_vectors: dict[int, list[VectorWrite]] = {}
         self.deleted_vectors: list[tuple[int, int]] = []
         """(ordinal, log index that gave them) of stored vectors that are replaced or deleted."""
-        self.new_tombstones: dict[str, int | None] = {}
-        """By message id: the ordinal that the message had, if it was private."""
+        self.new_tombstones: dict[str, tuple[int, ErasedMessage]] = {}
+        """By message id: the ordinal that the message had, and what else stays of it."""
         self.summaries: SummaryState | None = None
         """None while there are neither summaries nor summary failures."""
 

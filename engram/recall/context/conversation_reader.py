@@ -6,8 +6,10 @@ from itertools import takewhile
 from typing import Final, NamedTuple, Protocol, TypeVar
 
 from engram.projections.primary.conversation import OPENING_MESSAGES_MAX, QUESTION_LOOKBACK_MESSAGES, Conversation
+from engram.projections.primary.private_exchanges import HasMark
 from engram.projections.primary.rows import MessageKey, MessageRow, SessionRow
 from engram.projections.primary.speaker_role import has_user_text, speaker_role
+from engram.projections.primary.threads import Thread
 from engram.projections.primary.turns import OrdinalQuery
 from engram.recall.context.packing.budget_fill import LONG_MESSAGE_TOKENS
 from engram.recall.context.recent_messages import (
@@ -50,8 +52,8 @@ class MessageReads(Protocol):
     async def tokens_before(self, session_key: int, ordinal: int, /) -> int:
         """Return the tokens of a session's texts before an ordinal."""
 
-    async def private_ordinals(self, session_key: int, end: int, /) -> Sequence[int]:
-        """Return the ordinals of the messages before `end` that are marked as private."""
+    async def thread(self, message: MessageRow, has_mark: HasMark, /) -> Thread | None:
+        """Return the thread that a message continues, if it links to one."""
 
     async def messages_at(self, keys: Sequence[MessageKey]) -> list[MessageRow]:
         """Return messages by key, in the order of `keys`; missing ones are left out."""

@@ -124,6 +124,8 @@ class ContextSources(NamedTuple):
     """The session's last messages as they are stored, of which the conversation was chosen."""
     previous_turns: Sequence[MessageRow] = ()
     """For the context of an owner: the last messages of the caller's conversation, which are not shown."""
+    thread: Sequence[MessageRow] = ()
+    """For a prompt: what its question answers by its link, oldest first. These are then the turns before the question."""
     file_sessions: Sequence[SessionRow] = ()
     """Those with the files of the user and of the agent."""
     shared: Mapping[str, SharedMemory] = {}

@@ -264,6 +264,8 @@ def _build_question(request: ContextRequest, sources: ContextSources, now_ms: in
     last = sources.task or sources.recent
     match request.query_source:
         case "chat":
+            if sources.thread:
+                return build_context_query(request.query, last[-1:], sources.thread, now_ms, sources.time_zone)
             before = sources.recent or sources.previous_turns
             return build_context_query(request.query, last, before, now_ms, sources.time_zone)
         case "question":

@@ -19,14 +19,16 @@ import numpy as np
 import numpy.typing as npt
 
 from engram.disk.database import Connection
+from engram.projections.primary.private_exchanges import list_private
 from engram.projections.primary.queries import snapshot
 from engram.projections.primary.reads import PrimaryReads
+from engram.projections.primary.recall_rows import ORDINAL_END
 from engram.projections.primary.rows import MessageRow, RecallBlob, RecallDelta, SessionRow
 from engram.recall.caches import SessionCache
 from engram.recall.index.index_thread import IndexThread
 from engram.recall.index.removal import retain_rows
 from engram.recall.index.serialization import BlobError
-from engram.recall.index.session import SessionIndex
+from engram.recall.index.session import IS_PRIVATE, SessionIndex
 
 PAGE_ROWS = 512
 """Messages that are read at once when the index lacks many."""
@@ -251,7 +253,7 @@ class IndexCache(SessionCache[CachedIndex], IndexThread):
         cached.removal_count += 1
         run = self.run_inline_if_idle if is_small else self.run
         reduced_index = await run([session_key], retain_rows, cached.index, remaining.ordinals)
-        if not reduced_index:
+        if not reduced_index or not _has_same_marks(reduced_index, remaining.private_ordinals):
             self._values.drop(session_key)
             return False
         cached.index, cached.cursors = reduced_index, cached.cursors._replace(deletions=remaining.deletions)
@@ -395,6 +397,13 @@ class RemainingMessages(NamedTuple):
     """In no order."""
     deletions: int
     """As in `SessionRow`."""
+    private_ordinals: Sequence[int] = ()
+
+
+def _has_same_marks(index: SessionIndex, private_ordinals: Sequence[int]) -> bool:
+    """Once its question or its parent is erased, a reply belongs to other messages, which may be private."""
+    rows = index.rows
+    return np.array_equal(rows.flags & IS_PRIVATE != 0, np.isin(rows.ordinals, private_ordinals))
 
 
 def read_remaining_messages(connection: Connection, session_key: int, deletions: int) -> RemainingMessages | None:
@@ -404,4 +413,6 @@ def read_remaining_messages(connection: Connection, session_key: int, deletions:
         if row is not None and row[0] <= deletions:
             return None
         (ordinals,) = connection.execute(_ORDINALS, (session_key,)).fetchone()
-    return RemainingMessages(np.fromstring(ordinals or "", np.uint32, sep=" "), deletions if row is None else row[0])
+        private = list_private(connection, session_key, range(ORDINAL_END))
+    remaining = np.fromstring(ordinals or "", np.uint32, sep=" ")
+    return RemainingMessages(remaining, deletions if row is None else row[0], private)

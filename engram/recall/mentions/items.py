@@ -7,9 +7,11 @@ from typing import Final, Literal, NamedTuple
 
 import msgspec
 
+from engram.chat_formats.links import LINK_FIELD
 from engram.events import FILE_PARTS_COLLECTION, FILES_COLLECTION, NOTES_COLLECTION, Role, record_name
 from engram.knowledge.statements import COLLECTION as STATEMENTS_COLLECTION
 from engram.limits import ID_CHARACTERS_MAX
+from engram.projections.primary.replies import Post, describe_post
 from engram.projections.primary.rows import FactRow, MessageRow, RecordRow, SessionRow, SummaryRow
 from engram.projections.primary.speaker_role import speaker_role
 
@@ -60,6 +62,8 @@ class Item:
     """The messages that it was made from: it is erased with any of them."""
     labels: str = ""
     """A line for each field of a message's metadata and data. Apps repeat them on every message, so they are no part of what was said."""
+    post: Post | None = None
+    """The place of a message that may have a link, calls or results."""
 
     @property
     def whole_text(self) -> str:
@@ -90,6 +94,7 @@ def build_session_item(session: SessionRow) -> Item:
 def build_message_item(session: SessionRow, row: MessageRow) -> Item:
     """Return a message with its tool calls, metadata and data."""
     original = _decode_json(row.original or "")
+    link = original.pop(LINK_FIELD, None) if isinstance(original, dict) else None
     lines = [
         *_format_fields(row.text),
         *(line for line in _format_chat_fields(original) if line not in row.text),
@@ -101,7 +106,8 @@ def build_message_item(session: SessionRow, row: MessageRow) -> Item:
         "\n".join(lines),
         speaker_role(row),
         set(_find_call_ids(original)),
-        labels="\n".join(_format_fields([row.metadata, row.data])),
+        labels="\n".join(_format_fields([row.metadata, row.data, link])),
+        post=describe_post(row),
     )
 
 

@@ -5,12 +5,13 @@ from bisect import bisect_left, bisect_right
 from collections import defaultdict
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from functools import partial
-from typing import Any, Final
+from typing import Any, Final, Literal
 
 from engram.events import FILE_PARTS_COLLECTION, RecordPut
 from engram.files.records import list_record_names
 from engram.projections.as_of.records import find_old_version_indexes
 from engram.projections.entries import LogEntry, ReadableLog, decode_entry, read_entries_at
+from engram.projections.primary.private_exchanges import list_marked
 from engram.projections.primary.queries import NO_LIMIT, message_labels, message_texts, messages_at
 from engram.projections.primary.reads import PrimaryReads
 from engram.projections.primary.rows import MessageRow, RecordRow, SessionRow
@@ -54,7 +55,7 @@ async def find_turns(
 ) -> list[Mention]:
     """Return the messages with this `name` in these sessions, with their replies."""
     items: list[Item] = []
-    said: set[Item] = set()
+    reasons: dict[Item, Literal["speaker", "reply"]] = {}
     for session in sessions:
         check_cancelled()
         labels = await reads.run_query(
@@ -62,9 +63,23 @@ async def find_turns(
         )
         if ordinals := {str(row.ordinal) for row in labels if row.name == speaker}:
             session_items = await _read_items(reads, session, check_cancelled)
-            said.update(item for item in session_items if item.ref.kind == "message" and item.ref.name in ordinals)
+            listed = set(map(str, await _list_turns(reads, session, speaker, range(labels[-1].ordinal + 1))))
+            for item in session_items:
+                if item.ref.kind == "message" and item.ref.name in listed:
+                    reasons[item] = "speaker" if item.ref.name in ordinals else "reply"
             items += session_items
-    return await asyncio.to_thread(select_turns, items, said)
+    return await asyncio.to_thread(select_turns, items, reasons)
+
+
+async def _list_turns(reads: PrimaryReads, session: SessionRow, speaker: str, ordinals: range) -> list[int]:
+    """Return the ordinals of a speaker's messages, and of the replies to them."""
+
+    def is_said(message: MessageRow) -> bool:
+        return message.name == speaker
+
+    return await reads.run_query(
+        lambda connection: list_marked(connection, session.session_key, ordinals, is_said, counts_erased=False)
+    )
 
 
 async def _read_items(reads: PrimaryReads, session: SessionRow, check_cancelled: Callable[[], None]) -> list[Item]:

@@ -8,12 +8,13 @@ except Swedish.
 
 import re
 from collections import Counter, defaultdict
-from collections.abc import Collection, Iterator, Mapping, Sequence
-from itertools import dropwhile, groupby, pairwise
+from collections.abc import Mapping, Sequence
+from itertools import groupby
 from typing import Final, Literal, NamedTuple, get_args
 
 from engram.errors import AnswerTooLargeError
 from engram.recall.mentions import details
+from engram.recall.mentions.conversation import Conversation
 from engram.recall.mentions.items import Item
 from engram.recall.mentions.related import find_related
 from engram.recall.mentions.subject import Sentence, Subject, TextMatch, normalize_words, split_sentences
@@ -77,19 +78,19 @@ def select_mentions(
     """
     selection = _Selection(Vocabulary(items, subject.check_cancelled), subject)
     spoken = (item for item in items if item.role not in {None, "system"})
-    conversations = [list(_split_turns(each)) for _, each in groupby(spoken, lambda item: item.ref.session_key)]
-    for turns in conversations:
-        selection.follow_conversation(turns)
+    conversations = [Conversation(list(each)) for _, each in groupby(spoken, lambda item: item.ref.session_key)]
+    for conversation in conversations:
+        selection.follow_conversation(conversation)
     selection.add_labeled(subject)
     selection.add_repeated_values(items)
     for item, sentence in old_versions.items():
         selection.add(item, "old_version", sentence)
     selection.add_related(items, subject, conversations)
-    for turns in conversations:
-        for turn in filter(selection.has_any, turns):
+    for conversation in conversations:
+        for turn in filter(selection.has_any, conversation.turns):
             selection.complete_tool_calls(turn)
-        if _is_under_way(turns[-1], now_ms):
-            selection.spare(turns[-1], "current_turn")
+        if _is_under_way(conversation.last_turn, now_ms):
+            selection.spare(conversation.last_turn, "current_turn")
     selection.spare([item for item in items if item.ref.kind == "session"], "session_metadata")
     selection.spare([item for item in items if item.ref.kind == "file" and item.session.user_id is None], "agent_file")
     selection.add_derived(items)
@@ -97,15 +98,9 @@ def select_mentions(
     return [selection.mentions[item] for item in items if item in selection.mentions]
 
 
-def select_turns(items: Sequence[Item], said: Collection[Item]) -> list[Mention]:
-    """Return the messages that a speaker has `said`, the replies to them, and what is derived from either. It raises like `select_mentions`."""
-    mentions: dict[Item, Mention] = {}
-    spoken = (item for item in items if item.role is not None)
-    for _, messages in groupby(spoken, lambda item: item.ref.session_key):
-        for turn in _split_turns(messages):
-            for item in dropwhile(lambda each: each not in said, turn):
-                if item in said or item.role != "system":
-                    mentions[item] = Mention(item, "speaker" if item in said else "reply", is_optional=False)
+def select_turns(items: Sequence[Item], reasons: Mapping[Item, Literal["speaker", "reply"]]) -> list[Mention]:
+    """Return a speaker's messages, the replies to them, and what is derived from either. It raises like `select_mentions`."""
+    mentions = {item: Mention(item, reason, is_optional=False) for item, reason in reasons.items()}
     for item in items:
         if sources := [source for source in item.erased_with if source in mentions]:
             mentions[item] = Mention(item, "derived", is_optional=False, erased_with=sources)
@@ -146,10 +141,10 @@ class _Selection:
         for item in self.mentions.keys() & items:
             self.mentions[item] = self.mentions[item]._replace(reason=reason, is_optional=True)
 
-    def follow_conversation(self, turns: Sequence[Sequence[Item]]) -> None:
+    def follow_conversation(self, conversation: Conversation) -> None:
         """Add the answers, replies and remarks after a message that names the subject, until the user turns to something else."""
         said: set[int] = set()
-        pairs = pairwise([(), *turns])
+        pairs = conversation.pairs
         for previous, turn in (pair for pair in pairs if said or self.has_any(pair[0]) or self.has_any(pair[1])):
             self._vocabulary.check_cancelled()
             request = turn[0]
@@ -158,7 +153,8 @@ class _Selection:
             if request not in self.mentions or self.mentions[request].reason not in {"nearby", "answers"}:
                 said = set()
             is_answered = False
-            for item in turn:
+            # A colleague may have written before the reply came.
+            for item in conversation.add_shared_replies(turn) if request in self._statements else turn:
                 if item in self._statements:
                     if item.role != "assistant" or len(item.text) <= SHORT_REPLY_CHARACTERS:
                         said |= details.extract_details(self._statements[item])
@@ -201,9 +197,7 @@ class _Selection:
                 )
                 self.add(item, "repeats" if is_same else "same_detail", sentence)
 
-    def add_related(
-        self, items: Sequence[Item], subject: Subject, conversations: Sequence[Sequence[Sequence[Item]]]
-    ) -> None:
+    def add_related(self, items: Sequence[Item], subject: Subject, conversations: Sequence[Conversation]) -> None:
         """Add the nearest of the other items, with the rest of their exchanges: a bare value is near no word."""
         others = {item for item in items if item not in self.mentions and item.ref.kind not in {"session", "summary"}}
         others -= {item for item in others if item.session.user_id is None and item.ref.kind == "file"}
@@ -211,8 +205,8 @@ class _Selection:
         for item, sentence in related.items():
             self.add(item, "related", sentence)
         marked = related.keys() | self._statements.keys()
-        for turns in conversations:
-            for previous, turn in pairwise([(), *turns]):
+        for conversation in conversations:
+            for previous, turn in conversation.pairs:
                 is_answer = previous and previous[-1] in related and details.is_question(related[previous[-1]].text)
                 if is_answer or not marked.isdisjoint(turn):
                     for item in turn:
@@ -357,17 +351,6 @@ def _is_same_value(item: Item, sentence: Sentence, value: str, terms: set[int], 
         return True
     is_personal = len(item.text) <= SHORT_REPLY_CHARACTERS or is_about_addressee(sentence.text)
     return is_recalled and is_personal and details.find_unit(sentence.words, value) <= terms
-
-
-def _split_turns(messages: Iterator[Item]) -> Iterator[list[Item]]:
-    """Yield each message of the user with what follows it."""
-    turn: list[Item] = []
-    for message in messages:
-        if turn and message.role == "user":
-            yield turn
-            turn = []
-        turn.append(message)
-    yield turn
 
 
 def _is_under_way(turn: Sequence[Item], now_ms: int) -> bool:

@@ -23,17 +23,22 @@ from engram.recall.prompt.steps.shortening import split_mark
 
 
 def build_arguments(
-    packed: PackedPrompt, question: MessageRow | None, prompt: PromptRequest, stored: Sequence[MessageRow]
+    packed: PackedPrompt,
+    question: MessageRow | None,
+    prompt: PromptRequest,
+    stored: Sequence[MessageRow],
+    thread_note: str,
 ) -> Message:
     """Return the arguments, given the latest `stored` messages. Raises InvalidError if the budget had no room for the question."""
     head = _build_system_messages(packed, prompt)
-    messages = _build_turns(packed, question, prompt)
+    changing = _join_changing_notes(packed.memory, prompt, thread_note)
+    messages = _build_turns(packed, question, prompt, changing)
     if prompt.format == "openai":
         messages = add_required_fields(messages, (decode(each).sent for each in stored if each.role == "assistant"))
     if prompt.cache_markers:
         # After a system message that changes with each question, only the steps of one turn begin alike.
         changes_early = prompt.memory_role == "system" and packed.memory.depends_on_question
-        has_note = question is None or bool(_join_changing_notes(packed.memory, prompt)) or changes_early
+        has_note = question is None or bool(changing) or changes_early
         for position in choose_marked_positions(messages, prompt.format, last_turn_stays=not has_note):
             if not changes_early or position == len(messages) - 1:
                 messages[position] = add_marker(messages[position], prompt.format)
@@ -62,14 +67,15 @@ def _build_system_messages(packed: PackedPrompt, prompt: PromptRequest) -> list[
     return [message]
 
 
-def _build_turns(packed: PackedPrompt, question: MessageRow | None, prompt: PromptRequest) -> list[Message]:
+def _build_turns(
+    packed: PackedPrompt, question: MessageRow | None, prompt: PromptRequest, changing: str
+) -> list[Message]:
     window, memory, _ = packed
     conversation = window.conversation[window.opening_count :]
     ordinals = [message.ordinal for message in conversation]
     if question is not None and not conversation:
         raise InvalidError("max_tokens is too small for the last message, even if that is shortened")
     notes = dict(window.notes)
-    changing = _join_changing_notes(memory, prompt)
     last_note = ""
     is_running = bool(conversation) and speaker_role(conversation[-1]) == "tool"
     if question is not None:
@@ -94,9 +100,10 @@ def _build_turns(packed: PackedPrompt, question: MessageRow | None, prompt: Prom
     return build_prompt_turns(conversation, notes, window.left_out_tokens, last_note, prompt.format)
 
 
-def _join_changing_notes(memory: PackedMemory, prompt: PromptRequest) -> str:
+def _join_changing_notes(memory: PackedMemory, prompt: PromptRequest, thread_note: str) -> str:
     """Return what stands before the question, and is gone from there in the next turn."""
-    return join_sections([memory.context.block.text if prompt.memory_role == "user" else "", memory.time_note])
+    block = memory.context.block.text if prompt.memory_role == "user" else ""
+    return join_sections([block, memory.time_note, thread_note])
 
 
 def _prepend_note(notes: dict[int, str], ordinal: int, text: str) -> None:

@@ -19,7 +19,7 @@ from engram.recall.context.threads import run_packing
 from engram.recall.prompt.arguments import build_arguments
 from engram.recall.prompt.budget import Reservation, Stock, divide_budget, is_short
 from engram.recall.prompt.chat.chat import WINDOW_COUNT_MAX, Chat, OpenTurn, prepare_chat
-from engram.recall.prompt.chat.history import mark_old_turns, read_history
+from engram.recall.prompt.chat.history import add_thread, mark_old_turns, read_history
 from engram.recall.prompt.chat.sensitive_turns import SensitiveMessageFinder
 from engram.recall.prompt.chat.turns import ChatTurnReader
 from engram.recall.prompt.memory.first_block import FirstBlock, build_first_block
@@ -63,6 +63,7 @@ class PromptDraft(NamedTuple):
     stored: Sequence[MessageRow]
     """The latest messages of the session."""
     log_index: int
+    thread_note: str
 
 
 async def read_prompt(turns: ChatTurnReader, request: ContextRequest, prompt: PromptRequest) -> Context:
@@ -88,6 +89,9 @@ async def draft_prompt(turns: ChatTurnReader, request: ContextRequest, prompt: P
     messages_max = 4 * (prompt.window_count or WINDOW_COUNT_MAX)
     history = await read_history(steps.loader.reads, sources, turn.question, max_tokens, messages_max)
     history = await mark_old_turns(history, steps, sources.session, request.private)
+    history = await add_thread(history, steps, turn.question, request.private)
+    if history.thread is not None:
+        sources = sources._replace(thread=history.thread.messages)
     prepare = partial(prepare_chat, history, sources, turn, prompt, max_tokens, steps.tokens)
     chat = await run_packing(prepare, max_tokens, len(history.messages))
     reader = _PromptReader(turns, steps, request, prompt, sources, chat, turn)
@@ -102,7 +106,7 @@ async def draft_prompt(turns: ChatTurnReader, request: ContextRequest, prompt: P
     pack = reader.pack_run if needs_compaction(chat, reservation) else reader.pack_chat
     recalled, packed = await pack(stock, reservation)
     stored = [*history.messages, *turn.replies]
-    return PromptDraft(prompt, steps, recalled, packed, turn.question, stored, turns.log_index)
+    return PromptDraft(prompt, steps, recalled, packed, turn.question, stored, turns.log_index, chat.thread_note)
 
 
 async def finish_prompt(draft: PromptDraft, conversation: list[MessageRow]) -> Context:
@@ -113,7 +117,7 @@ async def finish_prompt(draft: PromptDraft, conversation: list[MessageRow]) -> C
 
 def _build_response(draft: PromptDraft, conversation: list[MessageRow]) -> Context:
     sent = draft.packed._replace(window=replace(draft.packed.window, conversation=conversation))
-    arguments = build_arguments(sent, draft.question, draft.prompt, draft.stored)
+    arguments = build_arguments(sent, draft.question, draft.prompt, draft.stored, draft.thread_note)
     context = draft.steps.build_response(draft.recalled, draft.packed.join())
     return replace(context, arguments=arguments, index=draft.log_index)
 
@@ -223,7 +227,7 @@ class _PromptReader(NamedTuple):
         """`reply_room` is what the replies had in the window that they have outgrown; -1 if the turn had none."""
         time_zone = self.sources.time_zone
         memory_tokens = divide_budget(self.chat, stock, count_task_tokens(run, self.chat.room)).least
-        lay_out = partial(lay_out_run, run, self.chat.room, memory_tokens, time_zone)
+        lay_out = partial(lay_out_run, run, self.chat.room, memory_tokens + self.chat.thread_note_tokens, time_zone)
         layout = await run_packing(lay_out, self.request.max_tokens, len(run.steps) // STEPS_PER_MESSAGE)
         rows = {message.ordinal: message for message in await self._read_messages(layout.ordinals)}
 

@@ -3,6 +3,7 @@
 Most scopes are searched more than once before they get a new message.
 """
 
+from bisect import bisect_right
 from collections.abc import Hashable, Sequence
 from dataclasses import dataclass
 from functools import cached_property
@@ -14,6 +15,8 @@ from weakref import WeakKeyDictionary
 import numpy as np
 import numpy.typing as npt
 
+from engram.projections.primary.replies import ANSWER, DISTANCE_MAX, NO_ROW, PERSON, STEP, SYSTEM, Replies
+from engram.recall.index.call_ids import ANY_CALL
 from engram.recall.index.protocol import RecallIndex
 from engram.recall.index.session import (
     BY_ASSISTANT,
@@ -25,6 +28,7 @@ from engram.recall.index.session import (
     HAS_SEVERAL_CALLS,
     IS_PRIVATE,
     IS_QUESTION,
+    IS_STEP,
     IS_UNREADABLE,
     NUMBERS_BITS,
     OFF_THE_RECORD,
@@ -40,16 +44,17 @@ SCOPES_MAX: Final = 2
 REPEATS_MIN: Final = 4
 """Repeats of a message are ranked as one from this number on."""
 
-NO_ROW: Final = -1
-
 IS_OPEN_QUESTION: Final = 1 << (PLEA_SHIFT - 1)
 """The assistant asks something, and the user has not answered. No index stores this flag."""
 
 IS_ACTION: Final = 1 << (PLEA_SHIFT - 2)
-"""As `ScopeFrame.is_action`. No index stores this flag, nor the next."""
+"""As `ScopeFrame.is_action`. No index stores this flag, nor the next two."""
 
 NEEDS_LABEL: Final = 1 << (PLEA_SHIFT - 3)
 """A call or a result whose place does not tell which other it belongs to."""
+
+IS_LINKED: Final = 1 << (PLEA_SHIFT - 4)
+"""Its `reply_to` names another row."""
 
 ACTIONS_WEIGHT_SHARE: Final = 1 / 8
 ACTIONS_WEIGHT_MIN: Final = 64
@@ -76,6 +81,9 @@ class ScopeFrame:
     shapes: Uint32s
     """Equal for rows that repeat one another."""
     call_ids: npt.NDArray[np.uint64]
+    link_distances: Uint32s
+    speakers: npt.NDArray[np.uint16]
+    """Comparable only within a session."""
     sizes: Sequence[int]
     """Rows of each session."""
 
@@ -146,16 +154,61 @@ class ScopeFrame:
         return _has_flag(self.flags[:-1], IS_QUESTION) & self.continues_episode & ~self.by_assistant[1:]
 
     @cached_property
+    def replies(self) -> Replies:
+        """Who answers whom."""
+        kinds = np.full(len(self.flags), SYSTEM, np.uint8)
+        kinds[self.by_assistant] = ANSWER
+        kinds[_has_flag(self.flags, HAS_CALL | IS_STEP) | (self.call_ids != 0)] = STEP
+        kinds[_has_flag(self.flags, BY_USER)] = PERSON
+        parents = self._find_parents()
+        calls = np.full(len(kinds), NO_ROW, np.int32)
+        # Pairing takes a step in Python for each result, and changes nothing before the first link or mark.
+        is_special = (parents != NO_ROW) | _has_flag(self.flags, OFF_THE_RECORD)
+        if self.has_actions and is_special.any():
+            is_result = (kinds == STEP) & ~self.has_call & np.logical_or.accumulate(is_special)
+            for row in np.flatnonzero(is_result).tolist():
+                if (call := self.find_call(row)) is not None:
+                    calls[row] = call
+        return Replies(kinds, parents, calls, self.starts)
+
+    def _find_parents(self) -> Numbers:
+        """A link to a message without a row, such as a picture, counts as none."""
+        parents = np.full(len(self.flags), NO_ROW, np.int32)
+        linked = np.flatnonzero(self.link_distances)
+        if len(linked):
+            keys = np.repeat(np.arange(len(self.sizes), dtype=np.int64) << 32, self.sizes) + self.ordinals
+            parent_keys = keys[linked] - self.link_distances[linked]
+            rows = keys.searchsorted(parent_keys)
+            parents[linked] = np.where(keys[rows] == parent_keys, rows, NO_ROW)
+        return parents
+
+    def find_call(self, row: int) -> int | None:
+        """Return the row with the call that a row answers; None if it is no result, or its call is forgotten."""
+        call_ids = self.call_ids.item(row)
+        if not call_ids or self.flags.item(row) & HAS_CALL:
+            return None
+        is_answered = False
+        session_start = self.starts[bisect_right(self.starts, row) - 1]
+        for earlier in reversed(range(max(session_start, row - DISTANCE_MAX), row)):
+            earlier_ids = self.call_ids.item(earlier)
+            flags = self.flags.item(earlier)
+            if flags & HAS_CALL and earlier_ids & call_ids == call_ids:
+                # Some servers use one id for every step. The call before a forgotten one has its own result.
+                return earlier if flags & HAS_SEVERAL_CALLS or not is_answered else None
+            if call_ids == ANY_CALL and not earlier_ids:
+                return None
+            is_answered |= earlier_ids == call_ids
+        return None
+
+    @cached_property
     def requests(self) -> Numbers:
-        """For each row, the last one of a user up to it in its session, or `NO_ROW`."""
-        marked = np.where(self.flags & BY_USER, np.arange(len(self.flags), dtype=np.int32), NO_ROW)
-        last = np.maximum.accumulate(marked)
-        has_request = last >= np.repeat(self.starts[:-1], self.sizes)
-        if len(self.private_rows):  # a reply without the mark answers a later picture, which has no row
-            has_request &= ~(
-                _has_flag(self.flags[last] & ~self.flags, IS_PRIVATE) & (self.by_assistant | self.is_action)
-            )
-        return np.where(has_request, last, NO_ROW)
+        """For each row, the user's message that it most likely answers, or `NO_ROW`. That of a user's message is itself."""
+        requests = self.replies.requests
+        if not len(self.private_rows):
+            return requests
+        # A reply without the mark answers a later picture, which has no row.
+        answers_picture = _has_flag(self.flags[requests] & ~self.flags, IS_PRIVATE) & self.replies.is_reply
+        return np.where(answers_picture, NO_ROW, requests)
 
     @cached_property
     def follow_ups(self) -> Numbers:
@@ -169,11 +222,13 @@ class ScopeFrame:
     def exchange_flags(self) -> Uint32s:
         """The flags, with `OFF_THE_RECORD` also on replies, and with those that no index stores."""
         is_open = self.by_assistant & _has_flag(self.flags, IS_QUESTION) & (self.follow_ups == NO_ROW)
-        flags = np.where(is_open, self.flags | IS_OPEN_QUESTION, self.flags)
-        inherited = np.where(self.requests == NO_ROW, 0, self.flags[self.requests] & OFF_THE_RECORD)
+        flags: Uint32s = np.where(is_open, self.flags | IS_OPEN_QUESTION, self.flags)
+        flags |= np.uint32(OFF_THE_RECORD) * self.replies.spread(_has_flag(self.flags, OFF_THE_RECORD))
+        if self.replies.has_links:
+            flags |= np.uint32(IS_LINKED) * (self.replies.parents != NO_ROW)
         if self.has_actions:
-            inherited = inherited | IS_ACTION * self.is_action | NEEDS_LABEL * self._mark_scattered_actions()
-        return (flags | inherited).astype(np.uint32)
+            flags |= np.uint32(IS_ACTION) * self.is_action | np.uint32(NEEDS_LABEL) * self._mark_scattered_actions()
+        return flags
 
     def _mark_scattered_actions(self) -> Booleans:
         """Return all actions but the single calls that their results follow at once."""
@@ -242,6 +297,8 @@ def build_scope_frame(indexes: Sequence[RecallIndex]) -> ScopeFrame:
             whens_ms=rows.whens_ms,
             shapes=rows.shapes,
             call_ids=rows.call_ids,
+            link_distances=rows.link_distances,
+            speakers=rows.speakers,
             sizes=only.sizes,
         )
     session_rows = [index.rows for index in indexes]
@@ -257,6 +314,8 @@ def build_scope_frame(indexes: Sequence[RecallIndex]) -> ScopeFrame:
         whens_ms=np.concatenate([each.whens_ms for each in session_rows]),
         shapes=np.concatenate([each.shapes for each in session_rows]),
         call_ids=np.concatenate([each.call_ids for each in session_rows]),
+        link_distances=np.concatenate([each.link_distances for each in session_rows]),
+        speakers=np.concatenate([each.speakers for each in session_rows]),
         sizes=list(chain.from_iterable(index.sizes for index in indexes)),
     )
 

@@ -6,6 +6,7 @@ from typing import Final, NamedTuple
 
 import numpy as np
 
+from engram.projections.primary.replies import NO_ROW
 from engram.projections.primary.rows import MessageKey
 from engram.recall.index.session import (
     HAS_INSTRUCTION,
@@ -110,6 +111,10 @@ def _find_instructions(timeline: Timeline, is_own: Booleans) -> Mapping[MessageK
         return {}
     has_instruction = frame.flags & HAS_INSTRUCTION != 0
     is_answered = np.append(frame.by_assistant[1:] & frame.continues_episode, False)
+    if frame.replies.has_links:
+        is_linked = frame.by_assistant & (frame.replies.parents != NO_ROW)
+        is_answered[:-1] &= ~is_linked[1:]
+        is_answered[frame.replies.parents[is_linked]] = True
     # Where people talk to each other, only what the assistant answers was said to it.
     is_counted = is_own & (is_answered | ~_mark_talk(timeline))
     instructions = _take_latest(frame, is_counted & has_instruction, ROWS_MAX)

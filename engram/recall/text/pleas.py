@@ -13,6 +13,8 @@ from zlib import crc32
 
 from engram.events import Role
 from engram.inference.lexicon import get_lexicon
+from engram.projections.primary.rows import MessageRow
+from engram.projections.primary.speaker_role import has_user_text
 from engram.recall.text.terms import split_words
 from engram.recall.text.text_cache import cache_by_text
 
@@ -62,6 +64,11 @@ def is_off_the_record(text: str) -> bool:
         return False
     rest = text[: match.start()] + text[match.end() : match.end() + CHARACTERS_MAX]
     return not _FRAME_WORDS.issuperset(split_words(rest))
+
+
+def asks_off_the_record(message: MessageRow) -> bool:
+    """Return whether a user says that a message is off the record."""
+    return has_user_text(message) and is_off_the_record(message.text)
 
 
 def _find_off_the_record(text: str) -> re.Match[str] | None:

@@ -8,7 +8,7 @@ import pytest
 from engram.api.handlers.console import ASSETS
 from tools.console_types import PATH, render_declarations
 
-SIZE_MAX = 365_000
+SIZE_MAX = 366_500
 """The total size of all files. The first page load needs less than two thirds of it."""
 
 

@@ -62,7 +62,7 @@ def compact(steps, api="openai", max_tokens=8_000, keep_tools=()):
     packer, memory = open_packers(chat, OpenTurn(rows[0]), max_tokens, api)
     packed = packer.pack_compacted(window, memory, 0)
     assert packed.tokens <= max_tokens
-    [messages] = build_arguments(packed, rows[0], PromptRequest(api), rows).values()
+    [messages] = build_arguments(packed, rows[0], PromptRequest(api), rows, "").values()
     return messages
 
 

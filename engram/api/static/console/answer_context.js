@@ -140,13 +140,33 @@ export async function resolveContextRequest(route, session, signal) {
   const position = messages.findIndex((message) => message.role === "user");
   const question = messages[position];
   const earlier = messages.slice(position + 1).find((message) => message.role === "assistant" && message.content);
-  const recall = await findRecall(session, question, earlier?.index ?? 0, answer.index, signal);
-  const found = recall ? recallToRoute(recall) : buildRouteBeforeAnswer(session, answer, question, messages);
+  const turnEnd = await findInterruptedTurnEnd(id, answer, messages, signal);
+  const [from, before] = turnEnd ? [turnEnd, turnEnd + 1] : [earlier?.index ?? 0, answer.index];
+  const recall = await findRecall(session, question, from, before, signal) ??
+    (turnEnd ? await findRecall(session, question, from, answer.index, signal) : undefined);
+  const moment = { ...answer, index: before };
+  const found = recall ? recallToRoute(recall) : buildRouteBeforeAnswer(session, moment, question, messages);
   for (const [name, value] of query) {
     if (name in API_PARAMETER_NAMES && found.query.get(name) !== value) found.query.delete("sent");
     found.query.set(name, value);
   }
   return { route: found, answer, recall };
+}
+
+/**
+ * Return the log index of a linked answer's question, or of its last step, if others have written since. A bot reads its prompt as of that.
+ *
+ * @param {string} id
+ * @param {MessageView} answer
+ * @param {MessageView[]} preceding
+ * @param {AbortSignal} signal
+ */
+async function findInterruptedTurnEnd(id, { reply_to: link, index }, preceding, signal) {
+  if (!link) return 0;
+  /** @type {MessageView | null} */
+  const last = preceding.find((each) => each.index < index && [each.id, each.reply_to].includes(link)) ??
+    await request(["sessions", id, "messages", link], { signal }).catch(() => null);
+  return last && preceding.some((each) => each.index > last.index && each.index < index) ? last.index : 0;
 }
 
 /**

@@ -197,12 +197,17 @@ def format_speaker(message: MessageRow) -> str:
     return name if name and name.lower() not in ROLES else speaker_role(message)
 
 
-def _format_shared_speaker(message: MessageRow, owner: str) -> str:
-    """A name loses the marks with which it could forge an owner or a line. "user" would be taken for the one who asks."""
+def format_plain_speaker(message: MessageRow) -> str:
+    """Return the speaker without the marks with which a name could forge an owner or a line."""
     kept = (
         each if each in NAME_MARKS or unicodedata.category(each)[0] in "LMN" else " " for each in message.name or ""
     )
-    speaker = format_speaker(message._replace(name=" ".join("".join(kept).split()), shared_by=None))
+    return format_speaker(message._replace(name=" ".join("".join(kept).split()), shared_by=None))
+
+
+def _format_shared_speaker(message: MessageRow, owner: str) -> str:
+    """In a shared memory, "user" would be taken for the one who asks."""
+    speaker = format_plain_speaker(message)
     return f"{'someone' if speaker == 'user' else speaker} {_format_shared_owner(owner)}"
 
 

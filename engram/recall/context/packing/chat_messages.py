@@ -29,6 +29,7 @@ from engram.recall.context.layout.render import (
     indent_continuation_lines,
 )
 from engram.recall.context.packing.originals import read_blocks
+from engram.recall.context.packing.speaker_labels import add_label, choose_labels
 from engram.recall.context.packing.tool_calls import to_api_messages
 
 PLACEHOLDER_FIRST_TURN = "(earlier messages are not shown)"
@@ -154,7 +155,7 @@ def build_anthropic_messages(
     their role; consecutive messages of one role are joined by a blank line. A final assistant turn loses its trailing white space, which
     that API rejects.
     """
-    turns = to_anthropic_turns(iter_api_messages(conversation, notes, left_out_tokens, "anthropic", _context_markup))
+    turns = to_anthropic_turns(_iter_context_messages(conversation, notes, left_out_tokens))
     if turns and turns[0].role == "assistant":
         return [Turn(role="user", content=PLACEHOLDER_FIRST_TURN), *turns]
     return turns
@@ -217,29 +218,50 @@ def _claim_unique_id(call_id: str, used_ids: set[str]) -> str:
     return unique_id
 
 
-def iter_api_messages(
-    conversation: Sequence[MessageRow],
-    notes: Mapping[int, str],
-    left_out_tokens: Mapping[int, int],
-    dialect: Dialect,
-    markup: re.Pattern[str] = _prompt_markup,
+def _iter_context_messages(
+    conversation: Sequence[MessageRow], notes: Mapping[int, str], left_out_tokens: Mapping[int, int]
 ) -> Iterator[Message]:
-    """Yield the messages in an API's format, with their notes. A system message, and output without a call, come as the user's."""
+    """Yield the messages of a context for Anthropic. As released, only plain texts have names, and only in a group."""
     names = _participant_names(conversation)
     for message in conversation:
-        if message.original is not None and (message.role != "system" or _changes_tools(message, dialect)):
-            forms = list(to_api_messages(message, dialect, left_out_tokens.get(message.ordinal, 0)))
-            if message.role == "user" and _prompt_markup.search(message.text):
-                forms = [_quote_markup(form, message) for form in forms]
-        elif message.role in {"tool", "system"}:
-            forms = [{"role": "user", "content": format_turn_prefix(message) + message.text}]
+        if message.original is None and message.role in {"user", "assistant"}:
+            forms = [{"role": message.role, "content": _format_message_text(message, names, _context_markup)}]
         else:
-            name = {"name": message.name} if dialect == "openai" and not names else {}
-            forms = [{"role": message.role, "content": _format_message_text(message, names, markup), **name}]
-        if message.ordinal in notes:  # results stay next to their calls
-            results = sum(form.get("type") == "function_call_output" for form in forms) if message.role == "user" else 0
-            forms.insert(results, {"role": "user", "content": notes[message.ordinal]})
-        yield from forms
+            forms = _render_message(message, "anthropic", left_out_tokens, None)
+        yield from _insert_note(forms, message, notes)
+
+
+def iter_api_messages(
+    conversation: Sequence[MessageRow], notes: Mapping[int, str], left_out_tokens: Mapping[int, int], dialect: Dialect
+) -> Iterator[Message]:
+    """Yield the messages of a prompt in an API's format, with their notes and their speakers."""
+    for message, label in zip(conversation, choose_labels(conversation), strict=True):
+        yield from _insert_note(_render_message(message, dialect, left_out_tokens, label), message, notes)
+
+
+def _render_message(
+    message: MessageRow, dialect: Dialect, left_out_tokens: Mapping[int, int], label: str | None
+) -> list[Message]:
+    """A system message, and output without a call, come as the user's."""
+    if message.original is not None and (message.role != "system" or _changes_tools(message, dialect)):
+        forms = list(to_api_messages(message, dialect, left_out_tokens.get(message.ordinal, 0)))
+    elif message.role in {"tool", "system"}:
+        return [{"role": "user", "content": format_turn_prefix(message) + message.text}]
+    else:
+        name = {"name": message.name} if dialect == "openai" else {}
+        forms = [{"role": message.role, "content": message.text, **name}]
+    if label is not None:
+        return [add_label(form, label, dialect) if form.get("role") == message.role else form for form in forms]
+    if message.role == "user" and _prompt_markup.search(message.text):
+        return [_quote_markup(form, message) for form in forms]
+    return forms
+
+
+def _insert_note(forms: list[Message], message: MessageRow, notes: Mapping[int, str]) -> list[Message]:
+    if message.ordinal in notes:  # results stay next to their calls
+        results = sum(form.get("type") == "function_call_output" for form in forms) if message.role == "user" else 0
+        forms.insert(results, {"role": "user", "content": notes[message.ordinal]})
+    return forms
 
 
 def _changes_tools(message: MessageRow, dialect: Dialect) -> bool:

@@ -85,7 +85,11 @@ def _alternate(messages: Iterable[Message], dialect: Dialect) -> list[Message]:
             turns[-1] = _join_messages(turns[-1], message, dialect)
             continue
         turns.append(message)
-    return turns
+    return list(map(_drop_empty_name, turns))
+
+
+def _drop_empty_name(turn: Message) -> Message:
+    return turn if turn.get("name", "") is not None else {key: value for key, value in turn.items() if key != "name"}
 
 
 def _can_be_continued(message: Message, dialect: Dialect) -> bool:
@@ -98,6 +102,8 @@ def _can_be_continued(message: Message, dialect: Dialect) -> bool:
 def _join_messages(first: Message, second: Message, dialect: Dialect) -> Message:
     contents = [each["content"] for each in (first, second) if each["content"]]
     joined = {**first, **second, "content": chat_messages.join_contents(contents, TEXT_TYPES[dialect]) or None}
+    if "name" in first and "name" in second and first["name"] != second["name"]:  # the text says who said what
+        joined["name"] = None
     if "images" in first and "images" in second:
         joined["images"] = [*first["images"], *second["images"]]
     return joined

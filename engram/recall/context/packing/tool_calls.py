@@ -25,6 +25,7 @@ from engram.recall.context.packing.call_pairing import PairedMessages, pair_call
 from engram.recall.context.packing.candidates import ContextCandidates
 from engram.recall.context.packing.originals import read_item, replace_original
 from engram.recall.context.packing.provider_calls import pair_provider_calls
+from engram.recall.context.packing.speaker_labels import count_label_tokens
 from engram.recall.text.call_text import order_arguments
 from engram.recall.text.values import find_split_value
 
@@ -68,7 +69,7 @@ def prepare_for_chat_api(
 
     The messages at `whole_ordinals` keep all parts, however large.
     """
-    if all(message.original is None and message.text for message in candidates.conversation):
+    if _is_plain_text(candidates):
         return candidates
     structure_max = max_tokens * STRUCTURE_SHARE
     paired = _pair_calls(candidates, structure_max, count_tokens, dialect, whole_ordinals)
@@ -85,8 +86,7 @@ def prepare_for_chat_api(
             if tokens > structure_max and message.ordinal not in whole_ordinals:
                 message = reduce_structure(message)
                 tokens = count_structure_tokens(message, dialect, count_tokens)
-        if candidates.has_memory_tool:
-            tokens += count_look_up_tokens(message, count_tokens)
+        tokens += _count_additions(message, candidates, count_tokens)
         if tokens or message.ordinal in structures:
             structures[message.ordinal] = tokens
         return message
@@ -106,6 +106,20 @@ def prepare_for_chat_api(
         unpaired=paired.unpaired,
         structure_tokens=structures,
     )
+
+
+def _is_plain_text(candidates: ContextCandidates) -> bool:
+    if candidates.has_block and any(each.name and each.role == "assistant" for each in candidates.recent):
+        return False
+    return all(message.original is None and message.text for message in candidates.conversation)
+
+
+def _count_additions(message: MessageRow, candidates: ContextCandidates, count_tokens: Callable[[str], int]) -> int:
+    """Return the tokens that a prompt adds to a message: notices for its look-ups, and an assistant's name."""
+    tokens = count_look_up_tokens(message, count_tokens) if candidates.has_memory_tool else 0
+    if candidates.has_block and message.name:
+        tokens += count_label_tokens(message, count_tokens)
+    return tokens
 
 
 def _pair_calls(

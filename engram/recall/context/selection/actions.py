@@ -14,7 +14,7 @@ import numpy as np
 from msgspec.structs import replace
 
 from engram.recall.index.session import HAS_CALL
-from engram.recall.ranking.call_pairs import find_call, find_results
+from engram.recall.ranking.call_pairs import find_results
 from engram.recall.ranking.candidates import RankedCandidates, SelectedRow
 from engram.recall.ranking.rank import Booleans, Floats, top_k_positions
 from engram.recall.ranking.timeline import Timeline
@@ -46,7 +46,7 @@ GUESSED_RESULT_TERMS_MAX: Final = 20
 
 def select_rest_of_action(row: int, timeline: Timeline) -> list[SelectedRow]:
     """Return the call and the results that belong to a row, with that as their anchor."""
-    call = row if timeline.frame.flags.item(row) & HAS_CALL else find_call(row, timeline)
+    call = row if timeline.frame.flags.item(row) & HAS_CALL else timeline.frame.find_call(row)
     if call is None:
         return []
     results = find_results(call, timeline)[:RESULTS_MAX]

@@ -1,12 +1,13 @@
 """Proposes the other part of an exchange, without which a message would mislead. Pure.
 
 "Can I get a refund?" needs its "No.", a demand needs its refusal, and a plan needs "then do the museum instead". These
-partners match no question, so they are found by their place.
+partners match no question, so they are found by their links, or else by their place.
 """
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
 
+from engram.projections.primary.replies import NO_ROW
 from engram.projections.primary.rows import MessageKey
 from engram.recall.context.selection.actions import select_rest_of_action
 from engram.recall.context.selection.long_answers import TERMS_MIN as LONG_ANSWER_TERMS_MIN
@@ -15,7 +16,7 @@ from engram.recall.context.selection.memories import is_uninformative
 from engram.recall.index.session import HAS_INSTRUCTION, MAY_REFUSE
 from engram.recall.ranking.candidates import SelectedRow
 from engram.recall.ranking.rank import Booleans
-from engram.recall.ranking.scope_rows import IS_ACTION, NO_ROW
+from engram.recall.ranking.scope_rows import IS_ACTION, IS_LINKED
 from engram.recall.ranking.timeline import Timeline
 from engram.recall.search_types import SearchHit
 from engram.recall.text.requests import asks_for_something, may_decide_foreign_order
@@ -27,18 +28,23 @@ CHANGE_TERMS_MAX: Final = 20
 CHANGES_MAX: Final = 4
 """So many short exchanges after a long answer may change it."""
 
+LINKED_MAX: Final = 8
+"""A message brings the first so many of those that link to it."""
+
 PARTNER_CHARACTERS: Final = 300
 REVISION_CHARACTERS: Final = 1_200
 
 
-def select_partners(proposed: Iterable[SelectedRow], timeline: Timeline) -> list[SelectedRow]:
+def select_partners(proposed: Sequence[SelectedRow], timeline: Timeline) -> list[SelectedRow]:
     """Return the partners of the proposed rows, each with one of those as its anchor. From the indexes alone."""
     partners: list[SelectedRow] = []
+    asked_for = {each.row for each in proposed if each.reason != "guess"}
     for row in dict.fromkeys(each.row for each in proposed):
         if timeline.frame.has_actions:
             partners += select_rest_of_action(row, timeline)
         if timeline.frame.is_action[row]:
             continue
+        partners += _select_answers_of_people(row, timeline, is_guess=row not in asked_for)
         if timeline.by_user[row]:
             partners += _select_for_request(row, timeline)
         elif timeline.frame.by_assistant[row] and timeline.term_count(row) >= LONG_ANSWER_TERMS_MIN:
@@ -66,11 +72,24 @@ def find_short_question(row: int, timeline: Timeline) -> int | None:
     return question if question is not None and timeline.term_count(question) <= CHANGE_TERMS_MAX else None
 
 
+def _select_answers_of_people(row: int, timeline: Timeline, *, is_guess: bool) -> list[SelectedRow]:
+    """Return what links to a row. Without that, a question gets the next message of another person."""
+    frame = timeline.frame
+    if frame.replies.has_links and (linked := frame.replies.list_children(row)):
+        shown = [each for each in linked if not (frame.is_action[each] or timeline.is_hidden[each])]
+        return [SelectedRow(each, "answer", row, PARTNER_CHARACTERS) for each in shown[:LINKED_MAX]]
+    following = timeline.find_next_speaker(row) if timeline.by_user[row] and timeline.is_question(row) else None
+    # Without a pause, the turns of a talk are ranked together, and in a busy channel the next is mostly about something else.
+    if following is None or (is_guess and frame.episodes[following] == frame.episodes[row]):
+        return []
+    return [SelectedRow(following, "answer", row, PARTNER_CHARACTERS)]
+
+
 def _select_for_request(row: int, timeline: Timeline) -> Iterator[SelectedRow]:
     if (question := find_short_question(row, timeline)) is not None:
         yield SelectedRow(question, "request", row, PARTNER_CHARACTERS)
     answer = timeline.find_answer(row)
-    if answer is None:
+    if answer is None or timeline.frame.replies.parents.item(answer) == row:
         return
     is_short = timeline.term_count(answer) <= SHORT_ANSWER_TERMS_MAX
     # The short answer to an instruction repeats it, even after it is withdrawn.
@@ -104,7 +123,7 @@ def group_partners(hits: Sequence[SearchHit], texts: Mapping[MessageKey, str]) -
 
 
 def _is_needed(hit: SearchHit, anchor_text: str) -> bool:
-    if hit.flags & IS_ACTION:
+    if hit.flags & (IS_ACTION | IS_LINKED):
         return True
     if hit.reason == "answer":
         is_expected = asks_for_something(anchor_text) or may_decide_foreign_order(hit.message.text, anchor_text)

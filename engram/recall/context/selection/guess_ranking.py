@@ -12,13 +12,13 @@ from typing import Final
 
 import numpy as np
 
+from engram.projections.primary.replies import NO_ROW
 from engram.recall.context.selection.actions import mark_guessed_calls
 from engram.recall.context.selection.exchanges import find_short_question
 from engram.recall.index.session import IS_QUESTION, MENTIONS_TIME, STARTS_EPISODE
 from engram.recall.ranking.candidates import RankedCandidates, SelectedRow
 from engram.recall.ranking.rank import Booleans, Floats, Numbers, select_distinct_rows, top_k_positions
 from engram.recall.ranking.relevance_score import compute_speaker_penalties
-from engram.recall.ranking.scope_rows import NO_ROW
 from engram.recall.ranking.similarity_baseline import compute_redundancy
 from engram.recall.ranking.timeline import DOCUMENT_TERMS, Timeline
 

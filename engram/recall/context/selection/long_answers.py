@@ -5,11 +5,11 @@ from typing import Final
 
 import numpy as np
 
+from engram.projections.primary.replies import NO_ROW
 from engram.recall.context.selection.relevance import PER_LOG_MESSAGES, SUBJECT_FIT
 from engram.recall.ranking.candidates import RankedCandidates, SelectedRow
 from engram.recall.ranking.rank import Booleans, top_k_positions
 from engram.recall.ranking.relevance_score import CONFIDENT_FIT
-from engram.recall.ranking.scope_rows import NO_ROW
 from engram.recall.ranking.timeline import Timeline
 
 TERMS_MIN: Final = 25

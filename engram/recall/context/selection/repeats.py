@@ -1,7 +1,8 @@
 """Proposes the repeats of matches and guesses. From the indexes alone. Pure.
 
 They are ranked as one, so that forty reminders push out nothing else. But three coffees are three coffees, so packing
-shows all of them if they fit.
+shows all of them if they fit. Unless they match clearly, they must fit into the room of guesses. A short reply repeats
+only those to the same question, and repeated tool calls and system messages stay folded.
 """
 
 from collections.abc import Collection, Mapping, Sequence

@@ -3,25 +3,25 @@
 from bisect import bisect_right
 from collections import Counter
 from collections.abc import Collection, Mapping, Sequence
+from datetime import tzinfo
 from itertools import accumulate, pairwise
 from typing import Final, NamedTuple
 
 from engram.errors import InvalidError
 from engram.inference.tokens import TokenCounter
 from engram.projections.primary.rows import MessageRow, message_key
-from engram.projections.primary.turns import (
-    find_turn_starts,
-    is_request,
-)
+from engram.projections.primary.threads import Thread
+from engram.projections.primary.turns import find_turn_starts
 from engram.recall.context.inputs import ContextSources
-from engram.recall.context.layout.render import format_turn_prefix, label_day_changes
+from engram.recall.context.layout.render import SECTION_JOINER, format_turn_prefix, label_day_changes
 from engram.recall.context.layout.token_costs import TokenCosts
 from engram.recall.context.packing.budget_fill import OPENING_SHARE
 from engram.recall.context.packing.candidates import ContextCandidates
 from engram.recall.context.packing.tool_calls import drop_thinking, prepare_for_chat_api
 from engram.recall.context.recent_messages import find_current_task, move_resumed_turns
 from engram.recall.context.request import PromptRequest
-from engram.recall.prompt.chat.hidden_turns import HiddenTurns
+from engram.recall.prompt.chat.hidden_turns import HiddenTurns, describe_posts
+from engram.recall.prompt.chat.thread_note import format_thread_note
 
 FRAME_TOKENS: Final = 24
 """What a conversation costs besides its messages: its heading, the mark of a cut, and turns that are filled in."""
@@ -32,6 +32,9 @@ LABEL_TOKENS: Final = 9
 PREFIX_TOKENS: Final = 3
 
 CALLS_SHARE: Final = 1 / 12
+
+THREAD_SHARE_MAX: Final = 1 / 2
+"""Of the budget. In one of a hundred tokens, the headings of the note would push out the question."""
 
 WINDOW_COUNT_MAX: Final = 10_000
 """Stands for `SHORT_TERM_COUNT` where that is not set, to bound the work for a very large budget."""
@@ -62,6 +65,8 @@ class History(NamedTuple):
     """Of the texts before them."""
     is_complete: bool = True
     hidden: HiddenTurns = HiddenTurns()
+    thread: Thread | None = None
+    """What the question answers by its link, as it may be shown."""
 
 
 class Pin(NamedTuple):
@@ -119,6 +124,9 @@ class Chat(NamedTuple):
     kept_calls: Sequence[int] = ()
     """The ordinals of the replies that call a tool which the app wants kept, also after the question."""
     has_memory_tool: bool = False
+    thread_note: str = ""
+    thread_note_tokens: int = 0
+    """The question's cost includes them."""
 
     @property
     def call_tokens(self) -> int:
@@ -144,18 +152,13 @@ def prepare_chat(
     Raises:
         InvalidError: `system` would be shortened.
     """
-    opening = list(sources.opening)
-    opening_ordinals = {message.ordinal for message in opening}
-    stored = [message for message in history.messages if message.ordinal not in opening_ordinals]
-    if turn.question is None and all(message.role == "system" for message in stored):  # the assistant speaks first
-        opening += [message for message in stored if message.text]
-        stored = []
+    opening, stored = _split_opening(history, sources, turn)
     if prompt.system:
         opening.insert(0, _build_system_message(prompt, sources, max_tokens, tokens))
     opening_tokens = sum(count_messages(opening, {}, max_tokens, tokens))
 
     ordered, _ = move_resumed_turns(stored)
-    private = _select_hidden(ordered, history.hidden) if history.hidden.marks else {}
+    private = _select_hidden(stored, history.hidden) if history.hidden.has_marks else {}
     gaps = {later.ordinal for earlier, later in pairwise(ordered) if earlier.ordinal in private}
     messages = [drop_thinking(message) for message in ordered if message.ordinal not in private]
 
@@ -165,6 +168,10 @@ def prepare_chat(
     extra_tokens = Counter(prepared.structure_tokens)
     for ordinal in (*label_day_changes(messages, sources.time_zone), *gaps):
         extra_tokens[ordinal] += LABEL_TOKENS
+    thread_note = _describe_thread(history, max_tokens, sources.time_zone, tokens)
+    thread_note_tokens = tokens.count(thread_note + SECTION_JOINER) if thread_note else 0
+    if thread_note:
+        extra_tokens[history.messages[-1].ordinal] += thread_note_tokens
     costs = count_messages(messages, extra_tokens, max_tokens, tokens)
     return Chat(
         opening=opening,
@@ -179,7 +186,29 @@ def prepare_chat(
         room=max(max_tokens - min(opening_tokens, int(max_tokens * OPENING_SHARE)) - FRAME_TOKENS, 0),
         window_count=prompt.window_count or WINDOW_COUNT_MAX,
         has_memory_tool=prompt.has_memory_tool,
+        thread_note=thread_note,
+        thread_note_tokens=thread_note_tokens,
     )
+
+
+def _split_opening(
+    history: History, sources: ContextSources, turn: OpenTurn
+) -> tuple[list[MessageRow], list[MessageRow]]:
+    """Return the stored words of the app that the chat begins with, and its other messages."""
+    opening_ordinals = {message.ordinal for message in sources.opening}
+    stored = [message for message in history.messages if message.ordinal not in opening_ordinals]
+    if turn.question is None and all(message.role == "system" for message in stored):  # the assistant speaks first
+        return [*sources.opening, *(message for message in stored if message.text)], []
+    return list(sources.opening), stored
+
+
+def _describe_thread(history: History, max_tokens: int, time_zone: tzinfo, tokens: TokenCounter) -> str:
+    """Return the note on the question's thread. A reply to the message right before it needs none."""
+    thread = history.thread
+    if thread is None or any(each.ordinal == thread.parent.ordinal for each in history.messages[-2:-1]):
+        return ""
+    note = format_thread_note(thread, max_tokens, time_zone, tokens)
+    return note if tokens.count(note) <= max_tokens * THREAD_SHARE_MAX else ""
 
 
 def build_conversation(
@@ -228,14 +257,9 @@ def _build_system_message(
 
 
 def _select_hidden(messages: Sequence[MessageRow], hidden: HiddenTurns) -> dict[int, MessageRow]:
-    """Return them by their ordinals, with the late results that have resumed their turns."""
-    selected: dict[int, MessageRow] = {}
-    is_hidden = False
-    for message in messages[:-1]:
-        is_hidden = message.ordinal in hidden or (is_hidden and not is_request(message))
-        if is_hidden:
-            selected[message.ordinal] = message
-    return selected
+    """Return those that leave the window, by their ordinals. The last one never does."""
+    ordinals = hidden.select(describe_posts(messages))
+    return {message.ordinal: message for message in messages[:-1] if message.ordinal in ordinals}
 
 
 def _measure_offsets(history: History) -> dict[int, int]:

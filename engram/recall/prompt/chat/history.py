@@ -5,8 +5,9 @@ from collections.abc import Sequence
 from functools import partial
 from typing import Final
 
+from engram.chat_formats.links import read_link
+from engram.projections.primary.private_exchanges import list_private
 from engram.projections.primary.rows import MessageRow, SessionRow
-from engram.projections.primary.turns import list_exchange_starts
 from engram.recall.context.conversation_reader import (
     PAGE_MESSAGES_MAX,
     PREFIX_TOKENS_MIN,
@@ -17,10 +18,12 @@ from engram.recall.context.conversation_reader import (
 from engram.recall.context.inputs import ContextSources
 from engram.recall.context.request import PrivateMode
 from engram.recall.context.steps import ContextSteps
-from engram.recall.context.threads import run_packing
+from engram.recall.context.threads import run_on_messages, run_packing
 from engram.recall.prompt.chat.chat import History
 from engram.recall.prompt.chat.hidden_turns import HiddenTurns
 from engram.recall.prompt.chat.sensitive_turns import SensitiveMessageFinder
+from engram.recall.prompt.chat.thread_note import admit_thread
+from engram.recall.text.pleas import asks_off_the_record
 from engram.session_ids import is_default_session
 
 COUNTED_SHARE: Final = 1 / 4
@@ -40,12 +43,24 @@ async def mark_old_turns(
     end = latest[0].ordinal - (RUNNING_MESSAGES - len(latest))
     if end <= 0:
         return history
-    marks = () if private == "always" else await steps.loader.reads.private_ordinals(session.session_key, end)
+    marks = () if private == "always" else await steps.loader.reads.find_ordinals(session, end, list_private)
     old = history.messages[:-RUNNING_MESSAGES]
     find_sensitive = partial(SensitiveMessageFinder(steps.mask_codes), old)
     sensitive = await run_packing(find_sensitive, sum(message.tokens for message in old), len(old))
-    starts = await steps.loader.reads.find_ordinals(session, latest[-1].ordinal + 1, list_exchange_starts)
-    return history._replace(hidden=HiddenTurns(marks, starts, end).add_exchanges(sensitive))
+    return history._replace(hidden=HiddenTurns(marks, sensitive, end))
+
+
+async def add_thread(
+    history: History, steps: ContextSteps, question: MessageRow | None, private: PrivateMode
+) -> History:
+    """Return the history with the thread that the question continues."""
+    if question is None or read_link(question.original) is None:
+        return history
+    thread = await steps.loader.reads.thread(question, asks_off_the_record)
+    if thread is None:
+        return history
+    admit = partial(admit_thread, thread, private, mask_by_shape=steps.mask_codes)
+    return history._replace(thread=await run_on_messages(admit, thread.messages))
 
 
 async def read_history(

@@ -1,25 +1,30 @@
 """Finds the turn under way in a chat, and the moment at which it began.
 
 A provider caches, and takes Claude's thinking back, only if the prompt began alike before. So each step of a turn is
-read as of that moment.
+read as of that moment. In a group, a step that links to a question continues that one's turn, whoever has written since.
 
 A question that has waited longer than PROMPT_DELAY_MS_MAX gets the current date, so its turn keeps no thinking.
 """
 
 from collections.abc import Awaitable, Callable, Sequence
+from functools import partial
 from typing import Final, NamedTuple
 
+from engram.chat_formats.links import LINK_MARKER
 from engram.chat_formats.tool_use import read_tool_ids
 from engram.events import SessionRestriction
 from engram.projections.as_of.erasures import ErasingEntry, list_erasures
+from engram.projections.primary.replies import DISTANCE_MAX, Replies, describe_post
 from engram.projections.primary.rows import MessageRow, SessionRow
-from engram.projections.primary.turns import find_answers, find_turn_starts, is_answer, list_turn_starts
+from engram.projections.primary.turns import find_answers, find_turn_starts, is_answer, is_request, list_turn_starts
 from engram.recall.as_of import AsOfReader
+from engram.recall.context.conversation_reader import MessageReads
 from engram.recall.context.inputs import SourceLoader
 from engram.recall.context.packing.tool_calls import has_thinking
 from engram.recall.context.reader import ContextReader
 from engram.recall.context.request import ContextRequest
 from engram.recall.context.steps import ContextSteps
+from engram.recall.context.threads import run_packing
 from engram.recall.prompt.chat.chat import OpenTurn
 
 PROMPT_DELAY_MS_MAX: Final = 60 * 60 * 1000
@@ -109,6 +114,8 @@ class ChatTurnReader(NamedTuple):
         session, recent = conversation.session, messages.recent
         if not recent or is_answer(recent[-1]):
             return None
+        if linked := await _read_linked_turn(loader.reads, session, recent):
+            return linked
         if starts := find_turn_starts(recent):
             question, *replies = recent[starts[-1] :]
             return StoredTurn(session, question, replies, is_complete=True)
@@ -171,3 +178,25 @@ class ChatTurnReader(NamedTuple):
         if first_call_ms - asked_ms >= PROMPT_DELAY_MS_MAX:
             return PromptTime(first_call_ms, is_stable=False)
         return PromptTime(asked_ms, is_stable=True)
+
+
+async def _read_linked_turn(
+    reads: MessageReads, session: SessionRow, recent: Sequence[MessageRow]
+) -> StoredTurn | None:
+    """Return the turn of the question that the last step links to, if others have spoken since that question."""
+    if is_request(recent[-1]) or not any(LINK_MARKER in (message.original or "") for message in recent):
+        return None
+    for limit in len(recent), len(recent) + DISTANCE_MAX:
+        messages = (await reads.messages(session.session_key, limit=limit, descending=True))[::-1]
+        rows = await run_packing(partial(_find_linked_turn, messages), 0, len(messages))
+        if rows:
+            question, *steps = (messages[row] for row in rows)
+            is_interleaved = len(rows) < len(messages) - rows[0]
+            return StoredTurn(session, question, steps, is_complete=True) if is_interleaved else None
+    return None
+
+
+def _find_linked_turn(messages: Sequence[MessageRow]) -> list[int]:
+    if not messages:  # the session was deleted a moment ago
+        return []
+    return Replies.from_posts(list(map(describe_post, messages))).find_linked_turn(len(messages) - 1)

@@ -143,6 +143,7 @@ class _ToolPromptReader:
         notes = packed.window.notes
         budget = self._max_tokens - self._definition_tokens
         free_tokens = budget - packed.memory.context.tokens - FRAME_TOKENS
+        free_tokens -= self._tokens.count(draft.thread_note) if draft.thread_note else 0
         shown = _ShownSoFar(packed)
         end = stale_count = 0
         for step in (ModelStep((), conversation[:start]), *steps):

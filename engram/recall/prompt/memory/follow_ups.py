@@ -44,7 +44,7 @@ async def carry_memories(turns: ChatTurnReader, steps: ContextSteps, own: Recall
     has_limit = request.long_term_top_k is not None or request.similarity_threshold is not None
     if question is None or question.message is None or has_limit or not own.outside_count:
         return own
-    if request.query_source != "chat":
+    if request.query_source != "chat" or _leaves_last_turn(sources):
         return own
     followed = find_followed_requests(sources.recent)
     if not depends_on_earlier_turns(question.own_text):
@@ -65,6 +65,12 @@ async def carry_memories(turns: ChatTurnReader, steps: ContextSteps, own: Recall
     return own._replace(candidates=candidates, result=own.result._replace(degraded=degraded))
 
 
+def _leaves_last_turn(sources: ContextSources) -> bool:
+    """Return whether the question links to something else than the message before it, and so follows up on that."""
+    previous = [message.ordinal for message in sources.recent[-2:-1]]
+    return bool(sources.thread) and previous != [sources.thread[-1].ordinal]
+
+
 async def _recall_earlier(
     turns: ChatTurnReader, steps: ContextSteps, own: Recalled, question: ContextQuery, followed: FollowedRequest
 ) -> Recalled:
@@ -75,7 +81,7 @@ async def _recall_earlier(
     rewound = await _rewind(turns, own, asked.log_index) if is_recent else None
     past, past_sources = rewound or (steps, sources)
     past_request = request._replace(now_ms=_choose_earlier_time(own.inputs.now_ms, question.message, asked))
-    until_then = sources._replace(recent=sources.recent[: followed.position + 1], task=())
+    until_then = sources._replace(recent=sources.recent[: followed.position + 1], task=(), thread=())
     inputs = past.build_inputs(past_request, until_then)._replace(whole=own.inputs.whole)
     result = await past.search(inputs._replace(sources=past_sources, matches_only=not followed.is_likely), own.notes)
     result = result._replace(standing=own.result.standing)  # later pleas and secrets count

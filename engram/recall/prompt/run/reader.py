@@ -9,6 +9,7 @@ from engram.projections.primary.rows import SessionRow
 from engram.projections.primary.turns import list_system_messages, list_turn_starts
 from engram.recall.context.conversation_reader import MessageReads
 from engram.recall.prompt.chat.chat import WINDOW_COUNT_MAX, Chat
+from engram.recall.prompt.chat.hidden_turns import HiddenTurns, describe_posts
 from engram.recall.prompt.chat.sensitive_turns import SensitiveMessageFinder
 from engram.recall.prompt.run.run import Run, split_into_steps
 from engram.recall.prompt.steps.outlines import Outline, Outliner
@@ -62,8 +63,7 @@ async def read_run(
     sensitive: list[int] = []
     for page in _list_pages(read_ordinals, chat.hidden.running_start):  # a run goes further back than its chat
         sensitive += await reads.derive_from_messages(session, page, finder)
-    hidden = chat.hidden.add_exchanges(sensitive)
-    private = {each for each in read_ordinals[:-1] if each in hidden}
+    private = await _find_hidden(reads, session, read_ordinals, chat.hidden._replace(sensitive=sensitive))
 
     pairs = pairwise([ordinals.start - 1, *read_ordinals])
     gaps = {later for before, later in pairs if before in private or before + 1 < min(later, start)}
@@ -72,6 +72,17 @@ async def read_run(
     steps = split_into_steps((each for each in outlines if each.ordinal not in private), gaps)
     is_endless = is_default_session(session.session_id)
     return Run(steps, anchor, task=requests[0] if requests and not is_endless else None)
+
+
+async def _find_hidden(
+    reads: MessageReads, session: SessionRow, ordinals: Sequence[int], hidden: HiddenTurns
+) -> set[int]:
+    """Return those of the ordinals that leave the window. The last message never does."""
+    if not (hidden.has_marks and ordinals):
+        return set()
+    pages = _list_pages(ordinals, ordinals[-1] + 1)
+    posts = [await reads.derive_from_messages(session, page, describe_posts) for page in pages]
+    return hidden.select(list(chain(*posts))).intersection(ordinals[:-1])
 
 
 def _list_pages(ordinals: Sequence[int], end: int) -> list[range]:

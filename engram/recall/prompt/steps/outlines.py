@@ -18,6 +18,7 @@ from engram.projections.primary.turns import is_request
 from engram.recall.context.layout.render import INDENT, format_turn_prefix
 from engram.recall.context.layout.token_costs import TokenCosts
 from engram.recall.context.packing.originals import read_item
+from engram.recall.context.packing.speaker_labels import count_label_tokens
 from engram.recall.context.packing.tool_calls import count_look_up_tokens, count_structure_tokens
 from engram.recall.prompt.steps.lines import ARGUMENTS_CHARACTERS, Detail, LineParts, format_line, read_line_parts
 from engram.recall.prompt.steps.shortening import drop_pictures, drop_reasoning, keep_words, shorten_action
@@ -87,6 +88,8 @@ class Outliner:
             tokens += count_look_up_tokens(message, self.tokens.count)
         if message.text:
             tokens += TokenCosts(self.tokens).count_line(format_turn_prefix(message), message.text)
+        if message.name:
+            tokens += count_label_tokens(message, self.tokens.count)
         if message.role == "assistant" and "_" in message.message_id and read_item(message, self.dialect):
             tokens += self.tokens.count(message.message_id) + ID_FIELD_TOKENS
         return tokens

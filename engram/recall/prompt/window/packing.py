@@ -34,6 +34,8 @@ class WindowPacker(NamedTuple):
 
     def pack(self, window: Window, reserved_tokens: int) -> PackedContext:
         """Return the app's words and a window, shortened if they leave less than `reserved_tokens`."""
+        note_tokens = self.chat.thread_note_tokens
+        reserved_tokens += note_tokens
         room = max(self.max_tokens - reserved_tokens, 0)
         count = Outliner(self.tokens, self.dialect).count
         flattened_tokens: dict[int, int] = {}
@@ -56,6 +58,7 @@ class WindowPacker(NamedTuple):
         private = [OmittedPiece("conversation", each, "private") for each in self.chat.private[-REPORTED_HITS_MAX:]]
         return replace(
             packed,
+            tokens=packed.tokens + note_tokens,
             omitted=[*private, *cut, *packed.omitted],
             left_out_tokens={**packed.left_out_tokens, **flattened_tokens},
         )
