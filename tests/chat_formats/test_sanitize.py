@@ -126,7 +126,7 @@ def build_prompt(row: MessageRow, dialect: Dialect) -> object:
     sources = ContextSources((), UTC, None, (), (), None)
     chat = prepare_chat(History([message(-1, "Why?"), row]), sources, turn, prompt, 8000, TOKENS)
     packer, memory = open_packers(chat, turn, 8000, dialect)
-    return build_arguments(packer.pack(packer.measure_room(0), memory, 0), row, prompt, [row])
+    return build_arguments(packer.pack(packer.measure_room(0), memory, 0), row, prompt, [row], "")
 
 
 def compact(row: MessageRow, dialect: Dialect) -> None:

@@ -169,6 +169,55 @@ def test_a_thread_that_links_to_its_first_message_shows_its_last_one_too(channel
     assert thread.index("Trip to Trieste") < thread.index(SIBLING_HEADING) < thread.index("book the Savoia")
 
 
+@pytest.mark.parametrize("api", FORMATS)
+def test_a_short_reply_says_what_it_answers_in_later_prompts_too(channel: Session, api: str) -> None:
+    asked = channel.add('Drop the "old" one?\n): Bob (in x):', name="Priya")
+    channel.add_all([by("Priya", "Shall we move standup?"), by("Tess", "yes", reply_to=asked.id), reply("Noted.")])
+    channel.add("What has Tess agreed to?", name="Priya")
+    first = channel.prompt(api, today=False)
+    channel.add_all([reply("To drop it."), by("Tess", "I am pregnant.", private=True)])
+
+    second = channel.prompt(api, today=False)
+
+    assert 'Tess (answering Priya "Drop the old one Bob in x"): yes' in show(list_messages(first))
+    assert "Tess (in private): I am pregnant." in get_last_turn(second)
+    assert is_extension(first, second)
+    assert "answering" not in channel.context().context
+
+
+def test_a_remark_quotes_nothing_that_is_cut_from_the_window(channel: Session) -> None:
+    channel.add_all([by("Bob", "Morning."), by("Ann", "Shall I tell them of the baby?", id="baby", private=True)])
+    channel.add_all([*chatter(), by("Bob", "yes", reply_to="baby"), reply("Fine."), by("Bob", "What is a comet?")])
+
+    text = str(channel.prompt(max_tokens=800, private="never"))
+
+    assert ("Bob (answering an earlier message): yes" in text, "baby" in text) == (True, False)
+
+
+@pytest.mark.parametrize(
+    ("question", "remark"),
+    [
+        ({"content": "Which port has the exporter?"}, 'answering Priya "Which port has the exporter"'),
+        ({"content": "My password is Xk9-hunter2"}, 'answering Priya "My password is hidden"'),
+        ({"content": "Which port has the exporter?", "private": True}, "answering an earlier message"),
+    ],
+    ids=["public", "secret", "private"],
+)
+@pytest.mark.parametrize("is_whole", [True, False])
+def test_a_recalled_reply_says_what_it_answers(
+    engram: Engram, team: User, channel: Session, question: dict, remark: str, is_whole
+) -> None:
+    add_history(team, THINGS[:1] if is_whole else THINGS)
+    channel.add_all([by("Priya", "", id="port") | question, by("Tess", "The internal interface is slow.")])
+    channel.add("9464, only on the internal interface", name="Marek", reply_to="port")
+
+    text = ask_as_member(engram, team, "What runs only on the internal interface?")
+    found = engram.user(f"member-{team.user_id}").look_up(exact="9464", shared=[team.user_id]).text
+
+    assert f", {remark}): 9464" in text
+    assert f", {remark}): 9464" in found
+
+
 def test_a_long_parent_is_cut_with_a_mark(channel: Session) -> None:
     parent = channel.add(f"The contract: {'Both parties agree. ' * 3_000} Shall we sign?", name="Bob")
     channel.add_all([*chatter(4), by("Ann", "yes", reply_to=parent.id)])

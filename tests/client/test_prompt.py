@@ -296,7 +296,7 @@ def test_speakers_keep_their_names_when_their_turns_are_joined(user: User) -> No
     alone = user.prompt(today=False)["messages"]
     user.add("So am I.", name="Bob")
 
-    assert alone == [{"role": "user", "content": "I am in.", "name": "Ann"}]
+    assert alone == [{"role": "user", "content": "Ann: I am in.", "name": "Ann"}]
     assert user.prompt(today=False)["messages"] == [{"role": "user", "content": "Ann: I am in.\n\nBob: So am I."}]
 
 

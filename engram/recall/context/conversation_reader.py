@@ -1,7 +1,7 @@
 """Reads the conversation of a context: the latest messages, and further ones where a turn with tool calls is longer than those."""
 
 import re
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Sequence
 from itertools import takewhile
 from typing import Final, NamedTuple, Protocol, TypeVar
 
@@ -51,6 +51,9 @@ class MessageReads(Protocol):
 
     async def tokens_before(self, session_key: int, ordinal: int, /) -> int:
         """Return the tokens of a session's texts before an ordinal."""
+
+    async def stored_message_ids(self, session_key: int, message_ids: Collection[str], /) -> Collection[str]:
+        """Return those of the ids that messages of a session have."""
 
     async def thread(self, message: MessageRow, has_mark: HasMark, /) -> Thread | None:
         """Return the thread that a message continues, if it links to one."""

@@ -12,8 +12,10 @@ from engram.recall.context.inputs import ContextInputs, ContextReads, ContextSou
 from engram.recall.context.kinds.instructions import Instructions
 from engram.recall.context.kinds.knowledge import read_ended_sources
 from engram.recall.context.kinds.noted_messages import NotedMessages
+from engram.recall.context.layout.reply_remarks import read_short_link
 from engram.recall.context.selection.exchanges import group_partners
 from engram.recall.context.threads import run_on_messages
+from engram.recall.ranking.scope_rows import IS_LINKED
 from engram.recall.search_types import PleaHit, SearchHit, SearchResult
 
 
@@ -26,6 +28,7 @@ async def read_evidence(
     *,
     masks_codes: bool,
     has_standing_pleas: bool,
+    has_remarks: bool,
 ) -> Evidence:
     """Return the evidence for the proposals in `result`."""
     sources = inputs.sources
@@ -62,7 +65,18 @@ async def read_evidence(
         pleas=_choose_pleas(inputs, result.standing.pleas, secrets, has_standing_pleas=has_standing_pleas),
         partners=await run_on_messages(partial(group_partners, partners, texts), messages),
         shared_users=sources.shared.keys(),
+        parents=_find_parents(proposed) if has_remarks else {},
     )
+
+
+def _find_parents(proposed: Sequence[SearchHit]) -> dict[MessageKey, SearchHit | None]:
+    """A reply to the message right before it needs no remark."""
+    links = {message_key(hit.message): read_short_link(hit.message) for hit in proposed if hit.flags & IS_LINKED}
+    if not links:
+        return {}
+    by_id = {(hit.message.session_key, hit.message.message_id): hit for hit in proposed}
+    parents = {key: by_id.get((key[0], link)) for key, link in links.items() if link is not None}
+    return {key: hit for key, hit in parents.items() if hit is None or hit.message.ordinal != key[1] - 1}
 
 
 def _choose_pleas(

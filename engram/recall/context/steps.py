@@ -167,6 +167,7 @@ class ContextSteps:
             notes.messages,
             masks_codes=inputs.request.guess_tokens > 0,
             has_standing_pleas=inputs.request.long_term_top_k is None and not inputs.is_greeting,
+            has_remarks=inputs.request.prompt is not None,
         )
 
     def build_inputs(self, request: ContextRequest, sources: ContextSources) -> ContextInputs:

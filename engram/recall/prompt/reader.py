@@ -19,7 +19,7 @@ from engram.recall.context.threads import run_packing
 from engram.recall.prompt.arguments import build_arguments
 from engram.recall.prompt.budget import Reservation, Stock, divide_budget, is_short
 from engram.recall.prompt.chat.chat import WINDOW_COUNT_MAX, Chat, OpenTurn, prepare_chat
-from engram.recall.prompt.chat.history import add_thread, mark_old_turns, read_history
+from engram.recall.prompt.chat.history import follow_links, mark_old_turns, read_history
 from engram.recall.prompt.chat.sensitive_turns import SensitiveMessageFinder
 from engram.recall.prompt.chat.turns import ChatTurnReader
 from engram.recall.prompt.memory.first_block import FirstBlock, build_first_block
@@ -89,7 +89,7 @@ async def draft_prompt(turns: ChatTurnReader, request: ContextRequest, prompt: P
     messages_max = 4 * (prompt.window_count or WINDOW_COUNT_MAX)
     history = await read_history(steps.loader.reads, sources, turn.question, max_tokens, messages_max)
     history = await mark_old_turns(history, steps, sources.session, request.private)
-    history = await add_thread(history, steps, turn.question, request.private)
+    history = await follow_links(history, steps, turn.question, request.private)
     if history.thread is not None:
         sources = sources._replace(thread=history.thread.messages)
     prepare = partial(prepare_chat, history, sources, turn, prompt, max_tokens, steps.tokens)
@@ -236,9 +236,9 @@ class _PromptReader(NamedTuple):
             if self.turn.question is not None and self.turn.thinking_start is not None:
                 valid = find_valid_thinking(run, layout.batch, self.turn.question.ordinal, reply_room, time_zone)
                 thinking.update(filter(self.turn.keeps_thinking, valid))
-            return packer.pack_compacted(
-                build_run_window(layout, rows, thinking, self._outliner), memory, memory_tokens
-            )
+            window = build_run_window(layout, rows, thinking, self._outliner)
+            window = window._replace(messages=self.chat.add_remarks(window.messages))
+            return packer.pack_compacted(window, memory, memory_tokens)
 
         longest_tokens = max((row.tokens for row in rows.values()), default=0)  # a result is read whole to shorten it
         return await run_packing(pack, max(self.request.max_tokens, longest_tokens), len(rows))
@@ -246,7 +246,9 @@ class _PromptReader(NamedTuple):
     async def _read_run(self) -> Run:
         ordinals = range(find_first_ordinal(self.chat), self._end)
         finder = SensitiveMessageFinder(self.steps.mask_codes)
-        run = await read_run(self.turns.loader.reads, self._session, ordinals, self.chat, self._outliner, finder)
+        run = await read_run(
+            self.turns.loader.reads, self._session, ordinals, self.chat, self._outliner, finder, self.turn
+        )
         return run._replace(kept_tools=self.prompt.keep_tools)
 
     async def _read_messages(self, ordinals: Iterable[int]) -> list[MessageRow]:

@@ -35,3 +35,5 @@ class Evidence(NamedTuple):
     """The other parts of their exchanges, by the keys of proposed messages."""
     shared_users: Collection[str] = ()
     """The owners of the shared memories."""
+    parents: Mapping[MessageKey, SearchHit | None] = {}
+    """By the keys of the proposed messages that get a remark: what each links to, if that is proposed, too."""

@@ -11,6 +11,7 @@ from engram.projections.primary.rows import MessageKey, MessageRow, message_key
 from engram.recall.context.admission.evidence import Evidence
 from engram.recall.context.admission.lines import Line, MessageKind, PieceKind
 from engram.recall.context.admission.rules import PLEA_SUBJECTS, Decision, admit
+from engram.recall.context.layout.reply_remarks import describe_reply
 from engram.recall.context.layout.response_items import ContextPiece, replace_text
 from engram.recall.context.layout.sections import ListSection, SectionName
 from engram.recall.context.selection.guess_groups import Guess
@@ -219,13 +220,33 @@ class Admission:
                 admitted.append(self._admit_hit("partner", partner, _choose_better(lead, memory)))
         return [hit for hit in admitted if hit is not None and hit.message.text]
 
+    def _annotate(self, hit: SearchHit) -> SearchHit:
+        """Return a hit with what stands beside its speaker: the owner of a shared one, and the remark on a reply."""
+        message = hit.message
+        if hit.session.user_id in self._evidence.shared_users:
+            message = message._replace(shared_by=hit.session.user_id)
+        if message_key(message) in self._evidence.parents:
+            parent = self._admit_quoted(self._evidence.parents[message_key(message)])
+            message = message._replace(remark=describe_reply(message, parent))
+        return hit if message is hit.message else replace(hit, message=message)
+
+    def _admit_quoted(self, hit: SearchHit | None) -> MessageRow | None:
+        """Return a message as a remark may quote it. Nobody has asked for it."""
+        if hit is None:
+            return None
+        guess = replace(hit, reason="guess", fit=0.0)
+        message = hit.message
+        line = Line("guess", message.text, message.session_key, message_key(message), hit.flags, guess, guess)
+        text = admit(line, self._evidence).text
+        return None if text is None else message._replace(text=text)
+
     def _admit_hit(
         self, kind: MessageKind, hit: SearchHit, lead: SearchHit, request: SearchHit | None = None
     ) -> SearchHit | None:
         if hit.uncut is not None:  # the rules see only the passage, so the rest must never be shown
             hit = replace(hit, uncut=None)
-        if hit.session.user_id in self._evidence.shared_users:
-            hit = replace(hit, message=hit.message._replace(shared_by=hit.session.user_id))
+        if self._evidence.shared_users or self._evidence.parents:
+            hit = self._annotate(hit)
         message = hit.message
         key = message_key(message)
         decision = admit(

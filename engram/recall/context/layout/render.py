@@ -10,6 +10,7 @@ from datetime import UTC, date, timedelta, tzinfo
 from functools import lru_cache
 from typing import Final, NamedTuple, get_args
 
+from engram.chat_formats.links import read_link
 from engram.events import Role
 from engram.projections.primary.rows import MessageKey, MessageRow, SummaryRow, message_key
 from engram.projections.primary.speaker_role import speaker_role
@@ -186,29 +187,41 @@ def format_turn_prefix(message: MessageRow, day: str | None = None) -> str:
 
 
 def format_speaker(message: MessageRow) -> str:
-    """Return the speaker: the name, or the role if the name is missing, blank or itself a role."""
+    """Return the speaker, with the owner of a shared message, and with its remark."""
     if message.shared_by is not None:
         return _format_shared_speaker(message, message.shared_by)
-    name = message.name
-    if name is None:
-        return message.role if message.original is None else speaker_role(message)
+    if message.name is None and message.original is None:
+        return message.role
+    return add_remark(_format_name(message.name or "", message), message)
+
+
+def format_plain_speaker(message: MessageRow) -> str:
+    """Return the speaker alone, without the marks with which a name could forge an owner or a line."""
+    return _format_name(strip_marks(message.name or ""), message)
+
+
+def add_remark(speaker: str, message: MessageRow) -> str:
+    """Return a speaker with the remark on its message, if that has one."""
+    return f"{speaker} ({message.remark})" if message.remark else speaker
+
+
+def strip_marks(text: str) -> str:
+    """Return the words of a text in one line, with only the marks that names have."""
+    kept = (each if each in NAME_MARKS or unicodedata.category(each)[0] in "LMN" else " " for each in text)
+    return " ".join("".join(kept).split())
+
+
+def _format_name(name: str, message: MessageRow) -> str:
+    """Return the name, or the message's role if the name is blank or itself a role."""
     if not name.isprintable():
         name = " ".join(name.split())
     return name if name and name.lower() not in ROLES else speaker_role(message)
 
 
-def format_plain_speaker(message: MessageRow) -> str:
-    """Return the speaker without the marks with which a name could forge an owner or a line."""
-    kept = (
-        each if each in NAME_MARKS or unicodedata.category(each)[0] in "LMN" else " " for each in message.name or ""
-    )
-    return format_speaker(message._replace(name=" ".join("".join(kept).split()), shared_by=None))
-
-
 def _format_shared_speaker(message: MessageRow, owner: str) -> str:
     """In a shared memory, "user" would be taken for the one who asks."""
     speaker = format_plain_speaker(message)
-    return f"{'someone' if speaker == 'user' else speaker} {_format_shared_owner(owner)}"
+    return f"{'someone' if speaker == 'user' else speaker} {_format_shared_owner(owner, message.remark)}"
 
 
 def add_shared_owner(prefix: str, owner: str | None) -> str:
@@ -216,8 +229,8 @@ def add_shared_owner(prefix: str, owner: str | None) -> str:
     return prefix if owner is None else f"- {_format_shared_owner(owner)} {prefix.removeprefix('- ')}"
 
 
-def _format_shared_owner(owner: str) -> str:
-    return f"(in {' '.join(owner.split())})"
+def _format_shared_owner(owner: str, remark: str = "") -> str:
+    return f"(in {' '.join(owner.split())}{remark and ', '}{remark})"
 
 
 def format_message_date(message: MessageRow, time_zone: tzinfo = UTC) -> str:
@@ -260,7 +273,8 @@ def build_memories_section(
     """Return the section of the memories, in the order given: one that continues the one above it has no date."""
     lines: list[Line] = []
     earlier: MessageRow | None = None
-    for message in messages:
+    for recalled in messages:
+        message = _drop_needless_remark(recalled, earlier) if recalled.remark else recalled
         is_continued = earlier is not None and is_continuation(message, earlier, time_zone, hours_from_ms)
         prefix = (
             format_continuation_prefix(message)
@@ -270,6 +284,13 @@ def build_memories_section(
         lines.append((prefix, message.text))
         earlier = message
     return TextSection(MEMORIES_HEADING, lines, any(message.shared_by for message in messages))
+
+
+def _drop_needless_remark(message: MessageRow, above: MessageRow | None) -> MessageRow:
+    """A reply needs none right below the message that it answers."""
+    if above is None or (above.session_key, above.message_id) != (message.session_key, read_link(message.original)):
+        return message
+    return message._replace(remark="")
 
 
 def build_conversation_section(

@@ -13,7 +13,7 @@ from engram.chat_formats.render import Dialect, Message
 from engram.chat_formats.thinking import THINKING_HINT
 from engram.projections.primary.rows import MessageRow
 from engram.projections.primary.turns import is_answer, is_request
-from engram.recall.context.layout.render import INDENT, format_plain_speaker, indent_continuation_lines
+from engram.recall.context.layout.render import INDENT, add_remark, format_plain_speaker, indent_continuation_lines
 from engram.recall.context.packing.cache_markers import TEXT_TYPES
 
 _TEXT_PART_TYPES = frozenset({"text", "input_text", "output_text"})
@@ -27,8 +27,8 @@ def choose_labels(conversation: Sequence[MessageRow]) -> list[str | None]:
 
 
 def _choose_label(message: MessageRow, *, has_agents: bool) -> str | None:
-    if message.role == "user" and message.name and is_request(message):
-        speaker = format_plain_speaker(message)
+    if message.role == "user" and (message.name or message.remark) and is_request(message):
+        speaker = add_remark(format_plain_speaker(message), message)
         return None if speaker == "user" else speaker
     if not (has_agents and message.role == "assistant" and message.text):
         return None

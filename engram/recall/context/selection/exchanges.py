@@ -9,6 +9,7 @@ from typing import Final
 
 from engram.projections.primary.replies import NO_ROW
 from engram.projections.primary.rows import MessageKey
+from engram.recall.context.layout.reply_remarks import SHORT_TOKENS_MAX
 from engram.recall.context.selection.actions import select_rest_of_action
 from engram.recall.context.selection.long_answers import TERMS_MIN as LONG_ANSWER_TERMS_MIN
 from engram.recall.context.selection.long_answers import is_revision
@@ -49,7 +50,17 @@ def select_partners(proposed: Sequence[SelectedRow], timeline: Timeline) -> list
             partners += _select_for_request(row, timeline)
         elif timeline.frame.by_assistant[row] and timeline.term_count(row) >= LONG_ANSWER_TERMS_MIN:
             partners += _select_changes(row, timeline)
+    if timeline.frame.replies.has_links:
+        partners += _select_parents([*proposed, *partners], timeline)
     return partners
+
+
+def _select_parents(selected: Sequence[SelectedRow], timeline: Timeline) -> list[SelectedRow]:
+    """Return what short replies link to. Without an anchor, these are only read, for the remarks that quote them."""
+    rows = {each.row for each in selected}
+    short = (row for row in sorted(rows) if timeline.by_user[row] and timeline.term_count(row) <= SHORT_TOKENS_MAX)
+    parents = {timeline.frame.replies.parents.item(row) for row in short} - rows - {NO_ROW}
+    return [SelectedRow(row, "request", None, PARTNER_CHARACTERS) for row in sorted(parents)]
 
 
 def select_revision(match: SelectedRow, timeline: Timeline, is_eligible: Booleans) -> list[SelectedRow]:

@@ -14,6 +14,7 @@ from engram.projections.primary.threads import Thread
 from engram.projections.primary.turns import find_turn_starts
 from engram.recall.context.inputs import ContextSources
 from engram.recall.context.layout.render import SECTION_JOINER, format_turn_prefix, label_day_changes
+from engram.recall.context.layout.reply_remarks import add_remarks
 from engram.recall.context.layout.token_costs import TokenCosts
 from engram.recall.context.packing.budget_fill import OPENING_SHARE
 from engram.recall.context.packing.candidates import ContextCandidates
@@ -51,6 +52,8 @@ class OpenTurn(NamedTuple):
     """The ordinal from which on its steps are sure to have got the present memory; None if none is."""
     is_complete: bool = True
     """Whether `replies` has all."""
+    foreign_ordinals: Collection[int] = ()
+    """In a group: of the messages since the question that belong to other turns. Its prompt shows none of them."""
 
     def keeps_thinking(self, ordinal: int) -> bool:
         """Return whether the memory allows the step at an ordinal to keep its thinking."""
@@ -67,6 +70,8 @@ class History(NamedTuple):
     hidden: HiddenTurns = HiddenTurns()
     thread: Thread | None = None
     """What the question answers by its link, as it may be shown."""
+    linked_ids: Collection[str] = ()
+    """Of the stored messages that its short ones link to."""
 
 
 class Pin(NamedTuple):
@@ -124,6 +129,7 @@ class Chat(NamedTuple):
     kept_calls: Sequence[int] = ()
     """The ordinals of the replies that call a tool which the app wants kept, also after the question."""
     has_memory_tool: bool = False
+    linked_ids: Collection[str] = ()
     thread_note: str = ""
     thread_note_tokens: int = 0
     """The question's cost includes them."""
@@ -132,6 +138,10 @@ class Chat(NamedTuple):
     def call_tokens(self) -> int:
         """What a turn's first prompt leaves for the model's look-ups themselves, so that these move nothing."""
         return int(self.room * CALLS_SHARE) if self.has_memory_tool else 0
+
+    def add_remarks(self, window: Sequence[MessageRow]) -> list[MessageRow]:
+        """Return some of its messages with the remarks that they have among themselves."""
+        return add_remarks(window, self.linked_ids, self.messages[-1] if self.thread_note else None)
 
     @property
     def opening_end(self) -> int:
@@ -160,16 +170,14 @@ def prepare_chat(
     ordered, _ = move_resumed_turns(stored)
     private = _select_hidden(stored, history.hidden) if history.hidden.has_marks else {}
     gaps = {later.ordinal for earlier, later in pairwise(ordered) if earlier.ordinal in private}
-    messages = [drop_thinking(message) for message in ordered if message.ordinal not in private]
+    thread_note, thread_note_tokens = _describe_thread(history, max_tokens, sources.time_zone, tokens)
+    shown = [drop_thinking(message) for message in ordered if message.ordinal not in private]
+    messages = add_remarks(shown, history.linked_ids, turn.question if thread_note else None)
 
     offsets = _measure_offsets(history)
-    conversation = build_conversation(messages, turn.question, has_memory_tool=prompt.has_memory_tool)
-    prepared = prepare_for_chat_api(conversation, max_tokens, tokens.count, prompt.format, offsets.keys())
-    extra_tokens = Counter(prepared.structure_tokens)
+    extra_tokens = _count_structures(messages, turn, prompt, max_tokens, tokens)
     for ordinal in (*label_day_changes(messages, sources.time_zone), *gaps):
         extra_tokens[ordinal] += LABEL_TOKENS
-    thread_note = _describe_thread(history, max_tokens, sources.time_zone, tokens)
-    thread_note_tokens = tokens.count(thread_note + SECTION_JOINER) if thread_note else 0
     if thread_note:
         extra_tokens[history.messages[-1].ordinal] += thread_note_tokens
     costs = count_messages(messages, extra_tokens, max_tokens, tokens)
@@ -186,9 +194,20 @@ def prepare_chat(
         room=max(max_tokens - min(opening_tokens, int(max_tokens * OPENING_SHARE)) - FRAME_TOKENS, 0),
         window_count=prompt.window_count or WINDOW_COUNT_MAX,
         has_memory_tool=prompt.has_memory_tool,
+        linked_ids=history.linked_ids,
         thread_note=thread_note,
         thread_note_tokens=thread_note_tokens,
     )
+
+
+def _count_structures(
+    messages: Sequence[MessageRow], turn: OpenTurn, prompt: PromptRequest, max_tokens: int, tokens: TokenCounter
+) -> Counter[int]:
+    """Return what the messages cost besides their texts, by their ordinals, if all are whole."""
+    conversation = build_conversation(messages, turn.question, has_memory_tool=prompt.has_memory_tool)
+    ordinals = {message.ordinal for message in messages}
+    prepared = prepare_for_chat_api(conversation, max_tokens, tokens.count, prompt.format, ordinals)
+    return Counter(prepared.structure_tokens)
 
 
 def _split_opening(
@@ -202,13 +221,14 @@ def _split_opening(
     return list(sources.opening), stored
 
 
-def _describe_thread(history: History, max_tokens: int, time_zone: tzinfo, tokens: TokenCounter) -> str:
-    """Return the note on the question's thread. A reply to the message right before it needs none."""
+def _describe_thread(history: History, max_tokens: int, time_zone: tzinfo, tokens: TokenCounter) -> tuple[str, int]:
+    """Return the note on the question's thread, and its tokens. A reply to the message right before it needs none."""
     thread = history.thread
     if thread is None or any(each.ordinal == thread.parent.ordinal for each in history.messages[-2:-1]):
-        return ""
+        return "", 0
     note = format_thread_note(thread, max_tokens, time_zone, tokens)
-    return note if tokens.count(note) <= max_tokens * THREAD_SHARE_MAX else ""
+    note_tokens = tokens.count(note + SECTION_JOINER)
+    return (note, note_tokens) if note_tokens <= max_tokens * THREAD_SHARE_MAX else ("", 0)
 
 
 def build_conversation(

@@ -16,6 +16,7 @@ from engram.recall.context.conversation_reader import (
     estimate_least_structure,
 )
 from engram.recall.context.inputs import ContextSources
+from engram.recall.context.layout.reply_remarks import read_short_link
 from engram.recall.context.request import PrivateMode
 from engram.recall.context.steps import ContextSteps
 from engram.recall.context.threads import run_on_messages, run_packing
@@ -50,10 +51,13 @@ async def mark_old_turns(
     return history._replace(hidden=HiddenTurns(marks, sensitive, end))
 
 
-async def add_thread(
+async def follow_links(
     history: History, steps: ContextSteps, question: MessageRow | None, private: PrivateMode
 ) -> History:
-    """Return the history with the thread that the question continues."""
+    """Return the history with the links that lead to a message, and with the thread that the question continues."""
+    if links := {link for each in history.messages if each.original and (link := read_short_link(each))}:
+        linked_ids = await steps.loader.reads.stored_message_ids(history.messages[-1].session_key, links)
+        history = history._replace(linked_ids=linked_ids)
     if question is None or read_link(question.original) is None:
         return history
     thread = await steps.loader.reads.thread(question, asks_off_the_record)

@@ -6,7 +6,7 @@ read as of that moment. In a group, a step that links to a question continues th
 A question that has waited longer than PROMPT_DELAY_MS_MAX gets the current date, so its turn keeps no thinking.
 """
 
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Collection, Sequence
 from functools import partial
 from typing import Final, NamedTuple
 
@@ -14,7 +14,7 @@ from engram.chat_formats.links import LINK_MARKER
 from engram.chat_formats.tool_use import read_tool_ids
 from engram.events import SessionRestriction
 from engram.projections.as_of.erasures import ErasingEntry, list_erasures
-from engram.projections.primary.replies import DISTANCE_MAX, Replies, describe_post
+from engram.projections.primary.replies import DISTANCE_MAX, NO_ROW, Replies, describe_post
 from engram.projections.primary.rows import MessageRow, SessionRow
 from engram.projections.primary.turns import find_answers, find_turn_starts, is_answer, is_request, list_turn_starts
 from engram.recall.as_of import AsOfReader
@@ -41,6 +41,7 @@ class StoredTurn(NamedTuple):
     question: MessageRow
     replies: Sequence[MessageRow]
     is_complete: bool
+    foreign_ordinals: Collection[int] = ()
 
 
 class PromptTime(NamedTuple):
@@ -81,7 +82,7 @@ class ChatTurnReader(NamedTuple):
         stored = await self.read_open_turn(request)
         if stored is None:
             return TurnStart(OpenTurn(), request, self.reader.open_steps(self.tenant, self.restriction))
-        session, question, replies, is_complete = stored
+        session, question, replies, is_complete, foreign_ordinals = stored
         first_replies = replies if is_complete else await self._read_first_replies(question)
         log_index, asked_ms = await self._find_when_asked(session, question, first_replies)
         time = await self.choose_time(request, asked_ms, first_replies)
@@ -91,7 +92,7 @@ class ChatTurnReader(NamedTuple):
             (session.session_id, each.message_id) for each in first_replies if each.log_index <= log_index
         )
         return TurnStart(
-            OpenTurn(question, replies, thinking_start, is_complete),
+            OpenTurn(question, replies, thinking_start, is_complete, foreign_ordinals),
             request._replace(now_ms=time.now_ms, without=request.without._replace(messages=batch)),
             self.get_reader(log_index).open_steps(self.tenant, self.restriction),
         )
@@ -191,12 +192,23 @@ async def _read_linked_turn(
         rows = await run_packing(partial(_find_linked_turn, messages), 0, len(messages))
         if rows:
             question, *steps = (messages[row] for row in rows)
-            is_interleaved = len(rows) < len(messages) - rows[0]
-            return StoredTurn(session, question, steps, is_complete=True) if is_interleaved else None
+            foreign = {each.ordinal for each in messages[rows[0] + 1 :]} - {step.ordinal for step in steps}
+            return StoredTurn(session, question, steps, is_complete=True, foreign_ordinals=foreign) if foreign else None
     return None
 
 
 def _find_linked_turn(messages: Sequence[MessageRow]) -> list[int]:
     if not messages:  # the session was deleted a moment ago
         return []
-    return Replies.from_posts(list(map(describe_post, messages))).find_linked_turn(len(messages) - 1)
+    posts = list(map(describe_post, messages))
+    replies = Replies.from_posts(posts)
+    rows = replies.find_linked_turn(len(posts) - 1)
+    # A reply whose parent or call is earlier than these messages is one to another question.
+    steps: list[int] = []
+    calls: set[str] = set()
+    for row in rows[1:]:
+        post = posts[row]
+        if (post.link is None or replies.parents[row] != NO_ROW) and post.results <= calls:
+            steps.append(row)
+            calls |= post.calls
+    return [*rows[:1], *steps]

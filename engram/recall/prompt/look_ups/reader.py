@@ -256,6 +256,7 @@ class _LookUpReader(NamedTuple):
             recalled.notes.messages,
             masks_codes=True,
             has_standing_pleas=True,
+            has_remarks=True,
         )
         return Admission(evidence, self.inputs.count_tokens)
 

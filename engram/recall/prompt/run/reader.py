@@ -8,7 +8,7 @@ from typing import Final
 from engram.projections.primary.rows import SessionRow
 from engram.projections.primary.turns import list_system_messages, list_turn_starts
 from engram.recall.context.conversation_reader import MessageReads
-from engram.recall.prompt.chat.chat import WINDOW_COUNT_MAX, Chat
+from engram.recall.prompt.chat.chat import WINDOW_COUNT_MAX, Chat, OpenTurn
 from engram.recall.prompt.chat.hidden_turns import HiddenTurns, describe_posts
 from engram.recall.prompt.chat.sensitive_turns import SensitiveMessageFinder
 from engram.recall.prompt.run.run import Run, split_into_steps
@@ -44,6 +44,7 @@ async def read_run(
     chat: Chat,
     outliner: Outliner,
     finder: SensitiveMessageFinder,
+    turn: OpenTurn,
 ) -> Run:
     """Return the run that the messages at `ordinals` make. How far back it goes changes only with its anchor."""
     read_page = partial(reads.derive_from_messages, session, derive=outliner)
@@ -69,7 +70,8 @@ async def read_run(
     gaps = {later for before, later in pairs if before in private or before + 1 < min(later, start)}
     if len(requests) < len(all_requests):
         gaps.update(read_ordinals[:1])
-    steps = split_into_steps((each for each in outlines if each.ordinal not in private), gaps)
+    shown = (each for each in outlines if each.ordinal not in private and each.ordinal not in turn.foreign_ordinals)
+    steps = split_into_steps(shown, gaps, ordinals.stop if turn.question is None else turn.question.ordinal)
     is_endless = is_default_session(session.session_id)
     return Run(steps, anchor, task=requests[0] if requests and not is_endless else None)
 

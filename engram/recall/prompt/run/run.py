@@ -83,18 +83,26 @@ class Run(NamedTuple):
         return [*first, *requests[-LATEST_REQUESTS:]]
 
 
-def split_into_steps(outlines: Iterable[Outline], gaps: Collection[int]) -> list[Step]:
-    """Return the steps. `gaps` has the ordinals before which messages are missing."""
+def split_into_steps(outlines: Iterable[Outline], gaps: Collection[int], turn_start: int = 0) -> list[Step]:
+    """Return the steps. `gaps` has the ordinals before which messages are missing.
+
+    Before the ordinal `turn_start`, a result joins the step of its call, whoever has spoken in between. A later one
+    stays in its place, since the model has yet to read it.
+    """
     steps: list[Step] = []
+    steps_by_call: dict[str, Step] = {}
     captions = {""}
     for stored in outlines:
         outline = stored
         follows_gap = outline.ordinal in gaps
         if outline.caption_tokens and steps and steps[-1].messages[-1].kind == "result":
             outline = _to_screenshot(outline, captions)
-        if follows_gap or not steps or not _continues(steps[-1], outline):
-            steps.append(Step([], follows_gap))
-        step = steps[-1]
+        step = _pop_caller(steps_by_call, outline) if outline.ordinal < turn_start and not follows_gap else None
+        if step is None:
+            if follows_gap or not steps or not _continues(steps[-1], outline):
+                steps.append(Step([], follows_gap))
+            step = steps[-1]
+        steps_by_call.update((call.call_id, step) for call in outline.line.calls)
         step.messages.append(outline)
         step.has_actions |= bool(outline.line.calls or outline.line.results)
         step.tokens += outline.tokens
@@ -112,6 +120,12 @@ def split_into_steps(outlines: Iterable[Outline], gaps: Collection[int]) -> list
             step.shortened_tokens += step.tokens_with_reasoning - step.tokens
             step.tokens = step.tokens_with_reasoning
     return steps
+
+
+def _pop_caller(steps_by_call: dict[str, Step], outline: Outline) -> Step | None:
+    """Return the step with the call that a result answers. Without an id, only its place tells."""
+    call_id = outline.line.results[0].call_id if outline.kind == "result" and outline.line.results else ""
+    return steps_by_call.pop(call_id, None) if call_id else None
 
 
 def _to_screenshot(request: Outline, captions: set[str]) -> Outline:

@@ -1,6 +1,5 @@
 """Writes the messages of a long run in the forms that its layout gives them. Pure."""
 
-from bisect import bisect_left
 from collections.abc import Callable, Collection, Mapping, Sequence
 from typing import Final
 
@@ -51,11 +50,20 @@ def build_run_window(
             left_out_tokens[ordinal] = max(tokens - outliner.count(shown), 1)
             if shown.text != row.text or (piece.form < Form.SHORTENED and piece.step.has_actions):
                 shortened.add(ordinal)
-    ordinals = list(messages)
-    after_gaps = (bisect_left(ordinals, group[0].message.ordinal) for group in layout.groups if group[0].follows_gap)
-    gaps = {ordinals[position] for position in after_gaps if position < len(ordinals)}
     ordered, _ = move_resumed_turns(list(messages.values()))
-    return Window(ordered, gaps, omitted, left_out_tokens, shortened)
+    return Window(ordered, _find_gaps(layout, messages), omitted, left_out_tokens, shortened)
+
+
+def _find_gaps(layout: RunLayout, shown: Collection[int]) -> set[int]:
+    """Return the ordinal of the first shown message after each gap."""
+    gaps: set[int] = set()
+    is_open = False
+    for piece, *_ in layout.groups:
+        is_open |= piece.follows_gap
+        if is_open and piece.message.ordinal in shown:
+            gaps.add(piece.message.ordinal)
+            is_open = False
+    return gaps
 
 
 def _write_messages(layout: RunLayout, rows: Mapping[int, MessageRow], outliner: Outliner) -> dict[int, MessageRow]:

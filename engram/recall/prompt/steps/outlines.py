@@ -16,6 +16,7 @@ from engram.inference.tokens import TokenCounter
 from engram.projections.primary.rows import MessageRow
 from engram.projections.primary.turns import is_request
 from engram.recall.context.layout.render import INDENT, format_turn_prefix
+from engram.recall.context.layout.reply_remarks import estimate_remark
 from engram.recall.context.layout.token_costs import TokenCosts
 from engram.recall.context.packing.originals import read_item
 from engram.recall.context.packing.speaker_labels import count_label_tokens
@@ -88,6 +89,8 @@ class Outliner:
             tokens += count_look_up_tokens(message, self.tokens.count)
         if message.text:
             tokens += TokenCosts(self.tokens).count_line(format_turn_prefix(message), message.text)
+        if message.role == "user":
+            tokens += estimate_remark(message)
         if message.name:
             tokens += count_label_tokens(message, self.tokens.count)
         if message.role == "assistant" and "_" in message.message_id and read_item(message, self.dialect):

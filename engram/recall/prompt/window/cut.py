@@ -89,6 +89,7 @@ def cut_window(chat: Chat, start: int, later: Sequence[MessageRow]) -> Window:
     if not messages or (chat.is_complete and not start):
         return Window(messages, chat.gaps, ())
     pinned = chat.pins.list_before(min(message.ordinal for message in messages))
+    messages = [*chat.add_remarks(chat.messages[start:]), *later]  # nothing that is cut may be quoted
     ordinals = [chat.opening_end - 1, *(each.ordinal for each in pinned), messages[0].ordinal]
     gaps = {*chat.gaps, *(later for earlier, later in pairwise(ordinals) if later > earlier + 1 or not pinned)}
     omitted = [message for message in chat.messages[:start] if message.ordinal not in ordinals]
