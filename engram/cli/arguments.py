@@ -805,7 +805,10 @@ def _add_token_action(actions: "argparse._SubParsersAction[argparse.ArgumentPars
     )
     token.add_argument("--prefix", metavar="TEXT", help="restrict the token to session ids with this prefix")
     token.add_argument(
-        "--shared", action="append", metavar="ID", help="let its prompts also read this user's memory; can be repeated"
+        "--shared",
+        action="append",
+        metavar="ID",
+        help="let the prompts of --user also read this user's memory; can be repeated",
     )
     token.add_argument(
         "--hours",

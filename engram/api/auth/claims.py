@@ -10,7 +10,7 @@ from typing import Any, Final, NamedTuple
 
 import msgspec
 
-from engram.api.auth.rights import MEMORY_RIGHTS, TENANT_RIGHTS, Access, expand_rights
+from engram.api.auth.rights import MEMORY_RIGHTS, TENANT_RIGHTS, Access, check_team_member, expand_rights
 from engram.errors import InvalidError, UnauthenticatedError
 from engram.events import TENANT_DEFAULT, Right, SessionRestriction
 from engram.limits import check_id
@@ -20,6 +20,8 @@ RIGHTS_CLAIMS: Final = ("scope", "scp", "roles")
 
 DEFAULT_AUDIENCE_CLAIM: Final = "aud"
 DEFAULT_USER_CLAIM: Final = "engram_user"
+SHARED_CLAIM: Final = "engram_shared"
+"""Names further users whom a token's prompts may read. Whatever is no string in it is ignored."""
 
 _RIGHT_PATTERN = re.compile(rf"engram[:/.]({'|'.join(sorted(TENANT_RIGHTS))})")
 
@@ -45,8 +47,6 @@ class StandardClaims(msgspec.Struct, frozen=True):
     exp: float
     nbf: float = 0
     engram_tenant: str = TENANT_DEFAULT
-    engram_shared: str | list[str] = []
-    """Further users whom its prompts may read. Some issuers write a list of one as a string."""
 
 
 class TokenGrant(NamedTuple):
@@ -75,6 +75,8 @@ def parse_claims(data: bytes, policy: IssuerPolicy) -> TokenGrant:
         raise UnauthenticatedError(f"the token's issuer is {claims.iss!r}, but ENGRAM_JWT_ISSUER names another")
     _check_audience(payload, policy)
     reach = SessionRestriction(user_id=_parse_user_claim(payload, policy.user_claim))
+    shared = frozenset(filter(None, _claim_strings(payload.get(SHARED_CLAIM))))
+    check_team_member(reach, shared, SHARED_CLAIM, policy.user_claim)
     rights = expand_rights(_parse_rights(payload) or tuple(policy.rights))
     access = Access(
         claims.engram_tenant,
@@ -82,7 +84,7 @@ def parse_claims(data: bytes, policy: IssuerPolicy) -> TokenGrant:
         None,
         reach,
         int(1000 * claims.exp),
-        frozenset(_claim_strings(claims.engram_shared)),
+        shared,
     )
     return TokenGrant(access, claims.nbf, claims.exp)
 

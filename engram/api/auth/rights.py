@@ -5,7 +5,7 @@ from collections.abc import Set as AbstractSet
 from functools import cache
 from typing import Final, Literal, NamedTuple, Self, get_args
 
-from engram.errors import ForbiddenError, NotFoundError
+from engram.errors import ForbiddenError, NotFoundError, UnauthenticatedError
 from engram.events import TENANT_DEFAULT, Right, SessionRestriction
 from engram.projections.state_machine.key_state import ApiKey
 
@@ -98,8 +98,9 @@ class Access(NamedTuple):
         """
         for user_id in user_ids:
             if self.reach.user_id not in {None, user_id} and user_id not in self.shared:
+                teams = f" and the teams {', '.join(map(repr, sorted(self.shared)))}" if self.shared else ""
                 raise ForbiddenError(
-                    f"shared has {user_id!r}, but the key or token is restricted to the user {self.reach.user_id!r}; "
+                    f"shared has {user_id!r}, but the key or token is restricted to the user {self.reach.user_id!r}{teams}; "
                     "it takes a token that names this memory: `engram key token --shared`, or the claim `engram_shared` of your issuer"
                 )
 
@@ -117,6 +118,14 @@ class Access(NamedTuple):
         """Return the id for a new session: `generated_id`, after the prefix that the key is limited to."""
         prefix = self.reach.session_prefix
         return generated_id if prefix is None else prefix + generated_id
+
+
+def check_team_member(reach: SessionRestriction, shared: AbstractSet[str], shared_claim: str, user_claim: str) -> None:
+    """Raise UnauthenticatedError if a token names teams and no user: it would open the whole tenant."""
+    if shared and reach.user_id is None:
+        raise UnauthenticatedError(
+            f"the token has {shared_claim!r}, but no {user_claim!r}; it takes the member who reads those teams"
+        )
 
 
 OPEN_ACCESS: Final = Access()

@@ -13,7 +13,7 @@ import msgspec
 from msgspec import UNSET, Meta, UnsetType
 
 from engram.api.auth.key_format import TokenSigner, load_public_key
-from engram.api.auth.rights import MEMORY_RIGHTS, Access, expand_rights
+from engram.api.auth.rights import MEMORY_RIGHTS, Access, check_team_member, expand_rights
 from engram.errors import UnauthenticatedError
 from engram.events import Right, SessionRestriction
 from engram.util.lru import LRU
@@ -156,6 +156,7 @@ def restrict_access(access: Access, claims: TokenClaims) -> Access:
         ),
     )
     shared = frozenset(claims.shared or ())
+    check_team_member(reach, shared, "shared", "user_id")
     if key_reach.user_id is not None and shared - {key_reach.user_id}:
         raise UnauthenticatedError("the token claims shared memories, but its key is limited to one user")
     return access._replace(

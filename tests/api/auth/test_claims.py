@@ -86,7 +86,19 @@ def test_a_missing_claim_is_named_in_the_error(
 
 @pytest.mark.parametrize(
     ("fields", "shared"),
-    [({"engram_shared": ["a b", "c"]}, {"a b", "c"}), ({"engram_shared": "a b"}, {"a b"}), ({"shared": ["c"]}, set())],
+    [
+        ({"engram_shared": ["a b", "c"]}, {"a b", "c"}),
+        ({"engram_shared": "a b"}, {"a b"}),
+        ({"shared": ["c"]}, set()),
+        ({"engram_shared": None}, set()),
+        ({"engram_shared": [17, "c"]}, {"c"}),
+        ({"engram_shared": {"c": 1}}, set()),
+    ],
 )
 def test_an_issuer_names_the_shared_memories_of_its_user(fields: dict[str, Any], shared: set[str]) -> None:
     assert parse_claims(encode_claims(**OKTA, engram_user="ann", **fields), TERMS).access.shared == shared
+
+
+def test_teams_without_a_user_do_not_open_the_tenant() -> None:
+    with pytest.raises(UnauthenticatedError, match="'engram_shared', but no 'engram_user'"):
+        parse_claims(encode_claims(**OKTA, engram_shared=["apollo"]), TERMS)

@@ -125,5 +125,8 @@ async def test_a_member_reads_only_the_shared_memories_that_a_token_names(keyed:
     for key, name in ((member, "zeus"), (member, "nobody"), (own["key"], "apollo")):
         status, problem = await ask(key, name)
         assert (status, f"shared has '{name}'" in problem, "--shared" in problem) == (403, True, True)
+    assert "and the teams 'apollo'" in (await ask(member, "zeus"))[1]
     assert (await ask(sign_token(own["key"], shared=["apollo"]), "apollo"))[0] == 401
+    status, problem = await ask(sign_token(app, shared=["apollo"]), "apollo")
+    assert (status, "but no 'user_id'" in problem) == (401, True)
     assert "in May" not in json.dumps((await keyed.request("GET", "/users/apollo/messages", member))[1])

@@ -9,6 +9,7 @@ from pathlib import Path
 
 import pytest
 
+from engram.api.auth.key_format import generate_key
 from engram_client import Engram
 from tests.server_process import PROJECT, ServerProcess, find_free_port
 
@@ -75,3 +76,25 @@ def test_commands_in_the_security_docs_work_as_documented(server: ServerProcess,
     output = [run(command) for command in commands("Tokens")][-1]
     assert '"tenant":"acme","rights":["read","write"]' in output
     assert '"user_id":"ann"' in output
+
+
+@pytest.mark.parametrize(
+    ("arguments", "problem"),
+    [
+        (["--shared", "apollo"], "--shared needs --user"),
+        (["--user", ""], "--user is empty"),
+        (["--user", "bob", "--prefix", ""], "--prefix is empty"),
+    ],
+)
+def test_no_token_is_signed_that_would_open_more_than_was_meant(arguments: list[str], problem: str) -> None:
+    environ = {**os.environ, "PYTHONPATH": str(PROJECT), "ENGRAM_KEY": generate_key()[0]}
+
+    done = subprocess.run(
+        [sys.executable, "-m", "engram", "key", "token", *arguments],
+        env=environ,
+        capture_output=True,
+        text=True,
+        check=False,
+    )
+
+    assert (done.returncode, done.stdout, problem in done.stderr) == (2, "", True)
