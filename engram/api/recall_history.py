@@ -1,7 +1,7 @@
 """The latest recalls: contexts and searches that this node answered, kept so that they can be inspected and repeated.
 
 They are only in memory, never on disk. A query or a filter can quote messages, so a deletion in a session drops the recalls that have
-one, in all sessions of its user. Forgetting a user drops the others, too, for their ids.
+one, in all sessions of its user, and those that read that user's memory as a shared one. Forgetting a user drops the others, too, for their ids.
 """
 
 from collections import OrderedDict, deque
@@ -59,6 +59,8 @@ class RecallRecord(Struct, frozen=True, kw_only=True):
     checksum: int | None = None
     user_id: str | None = None
     """The user of its session."""
+    shared: tuple[str, ...] = ()
+    """The further users whose memory it has read."""
     has_outlived_deletion: bool = False
     """Whether something was deleted in its session since, which may be the session itself."""
 
@@ -123,13 +125,15 @@ class RecallHistory:
 
     def _apply_deletions(self, recall: RecallRecord) -> RecallRecord | None:
         """Return the recall as it may be kept; None if it may hold something that was deleted."""
-        if recall.user_id is not None and recall.count_characters():
-            home = SessionName(recall.tenant, home_session_id(recall.user_id))
-            if recall.index < self._last_deletion_by_session.get(home, 0):
-                return None
+        users = filter(None, [recall.user_id, *recall.shared]) if recall.count_characters() else ()
+        homes = [SessionName(recall.tenant, home_session_id(user_id)) for user_id in users]
+        if any(recall.index < self._last_deletion_by_session.get(home, 0) for home in homes):
+            return None
+        last_forgotten_user = self._last_deletion_by_session.get(SessionName(recall.tenant, ""), 0)
+        if recall.shared and recall.index < last_forgotten_user:  # a name need not have had a session
+            return None
         if not self._predates_deletion(recall):
             return recall
-        last_forgotten_user = self._last_deletion_by_session.get(SessionName(recall.tenant, ""), 0)
         if recall.count_characters() or recall.index < last_forgotten_user:
             return None
         return recall if recall.has_outlived_deletion else structs.replace(recall, has_outlived_deletion=True)
