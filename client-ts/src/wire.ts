@@ -784,6 +784,8 @@ export interface Item {
   masked?: boolean;
   /** The user of `shared` whose memory it is from. */
   shared_by?: string | null;
+  /** True: a prompt has this message whatever is asked, because all of its memory fits. */
+  in_whole_memory?: boolean;
 }
 
 /** A piece that is not shown. */
@@ -807,6 +809,8 @@ export interface LeftOut {
   excerpt?: string | null;
   /** With `explain`, of a message: the speaker. */
   name?: string | null;
+  /** The user of `shared` whose memory it is from. */
+  shared_by?: string | null;
 }
 
 /** One message in the form that a model's API takes. */
@@ -869,7 +873,7 @@ export interface LookUpView {
 export interface ContextExplained {
   /** The query that memories are searched by; null: there is none. */
   query: string | null;
-  /** Best first. */
+  /** Best first; those of shared memories come last. */
   candidates: Array<CandidateExplained>;
   /** What was searched; null if there was no query, or no room for memories. */
   search: ScopeExplained | null;
@@ -879,6 +883,8 @@ export interface ContextExplained {
   vectors?: Record<string, Array<string>>;
   /** Where the `conversation` and the `facts` were read: in Redis, or in the node's primary store. */
   stores?: Record<string, "primary" | "redis">;
+  /** The names in `shared` that have nothing for this prompt to read: perhaps misspelt. */
+  shared_without_memory?: Array<string>;
 }
 
 /** A message that the search offered as a memory. */
@@ -931,6 +937,8 @@ export interface CandidateExplained {
   rules?: Array<string>;
   /** Its speaker, if it has a name. */
   name?: string | null;
+  /** The user of `shared` whose memory it is from. */
+  shared_by?: string | null;
 }
 
 /** A message of some session. */
@@ -1073,8 +1081,8 @@ export interface SessionContextBody {
    */
   keep_tools?: Array<string> | null;
   /**
-   * Of a prompt or a look-up: further users, such as a team, whose memory it reads, too. Their private messages and
-   * standing wishes stay out. In a URL, give one id or a JSON list.
+   * Of a prompt or a look-up: further users, such as a team, whose memory it reads, too. Their private and system
+   * messages stay out. In a URL, give one id or a JSON list.
    */
   shared?: Array<string> | null;
   /**
@@ -1164,8 +1172,8 @@ export interface PromptBody {
    */
   keep_tools?: Array<string> | null;
   /**
-   * Of a prompt or a look-up: further users, such as a team, whose memory it reads, too. Their private messages and
-   * standing wishes stay out. In a URL, give one id or a JSON list.
+   * Of a prompt or a look-up: further users, such as a team, whose memory it reads, too. Their private and system
+   * messages stay out. In a URL, give one id or a JSON list.
    */
   shared?: Array<string> | null;
   /**
@@ -1248,8 +1256,8 @@ export interface ContextBody {
    */
   keep_tools?: Array<string> | null;
   /**
-   * Of a prompt or a look-up: further users, such as a team, whose memory it reads, too. Their private messages and
-   * standing wishes stay out. In a URL, give one id or a JSON list.
+   * Of a prompt or a look-up: further users, such as a team, whose memory it reads, too. Their private and system
+   * messages stay out. In a URL, give one id or a JSON list.
    */
   shared?: Array<string> | null;
   /**
@@ -1320,8 +1328,8 @@ export interface LookUpBody {
   /** With `user_id` and `agent_id`: also the sessions with these agents. */
   other_agent_ids?: Array<string> | null;
   /**
-   * Of a prompt or a look-up: further users, such as a team, whose memory it reads, too. Their private messages and
-   * standing wishes stay out. In a URL, give one id or a JSON list.
+   * Of a prompt or a look-up: further users, such as a team, whose memory it reads, too. Their private and system
+   * messages stay out. In a URL, give one id or a JSON list.
    */
   shared?: Array<string> | null;
   /** Of the result. Default: 1200 for a query, 5333 for a message or a chat, else 1600. */

@@ -108,5 +108,5 @@ def _render_cells(row: Mapping[str, str]) -> str:
 
 def _describe_context(context: "Context") -> str:
     size = f"Context of {context.tokens} tokens (budget {context.max_tokens})"
-    guesses = sum(item.guess for section in context.sections for item in section.items)
+    guesses = sum(item.guess and not item.in_whole_memory for section in context.sections for item in section.items)
     return f"{size}, with {guesses} guess{'es' * (guesses != 1)}" if guesses else size

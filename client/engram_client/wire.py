@@ -849,6 +849,8 @@ class Item(Result, frozen=True, kw_only=True, omit_defaults=True):
     """True: a secret or a code in it is shown as `[hidden]`."""
     shared_by: str | None = None
     """The user of `shared` whose memory it is from."""
+    in_whole_memory: bool = False
+    """True: a prompt has this message whatever is asked, because all of its memory fits."""
 
 
 class LeftOut(Result, frozen=True, kw_only=True, omit_defaults=True):
@@ -870,6 +872,8 @@ class LeftOut(Result, frozen=True, kw_only=True, omit_defaults=True):
     """With `explain`: its first 300 characters."""
     name: str | None = None
     """With `explain`, of a message: the speaker."""
+    shared_by: str | None = None
+    """The user of `shared` whose memory it is from."""
 
 
 class LookUpView(Result, frozen=True, kw_only=True, omit_defaults=True):
@@ -895,7 +899,7 @@ class ContextExplained(Result, frozen=True, kw_only=True, omit_defaults=True):
     query: str | None = None
     """The query that memories are searched by; null: there is none."""
     candidates: "list[CandidateExplained]" = []
-    """Best first."""
+    """Best first; those of shared memories come last."""
     search: "ScopeExplained | None" = None
     """What was searched; null if there was no query, or no room for memories."""
     took_ms: dict[str, float] = {}
@@ -904,6 +908,8 @@ class ContextExplained(Result, frozen=True, kw_only=True, omit_defaults=True):
     """The models whose vectors ranked the `messages` and the `files`."""
     stores: dict[str, str] = {}
     """Where the `conversation` and the `facts` were read: in Redis, or in the node's primary store."""
+    shared_without_memory: list[str] = []
+    """The names in `shared` that have nothing for this prompt to read: perhaps misspelt."""
 
 
 class CandidateExplained(Result, frozen=True, kw_only=True, omit_defaults=True):
@@ -951,6 +957,8 @@ class CandidateExplained(Result, frozen=True, kw_only=True, omit_defaults=True):
     """The rules that withheld it, or changed its text."""
     name: str | None = None
     """Its speaker, if it has a name."""
+    shared_by: str | None = None
+    """The user of `shared` whose memory it is from."""
 
 
 class MessageReference(Result, frozen=True, kw_only=True, omit_defaults=True):
@@ -1074,8 +1082,8 @@ class SessionContextBody(Result, frozen=True, kw_only=True, omit_defaults=True):
     """Of a prompt: the tools whose calls and results a long run keeps whole while they fit. In a URL, separate them by
     commas."""
     shared: list[str] | None = None
-    """Of a prompt or a look-up: further users, such as a team, whose memory it reads, too. Their private messages and
-    standing wishes stay out. In a URL, give one id or a JSON list."""
+    """Of a prompt or a look-up: further users, such as a team, whose memory it reads, too. Their private and system
+    messages stay out. In a URL, give one id or a JSON list."""
     memory_tool: bool | None = None
     """Of a prompt: adds the tool `search_memory` to `arguments`, as `tools`. Add the model's reply, and the next prompt
     has the call's result."""
@@ -1141,8 +1149,8 @@ class PromptBody(Result, frozen=True, kw_only=True, omit_defaults=True):
     """Of a prompt: the tools whose calls and results a long run keeps whole while they fit. In a URL, separate them by
     commas."""
     shared: list[str] | None = None
-    """Of a prompt or a look-up: further users, such as a team, whose memory it reads, too. Their private messages and
-    standing wishes stay out. In a URL, give one id or a JSON list."""
+    """Of a prompt or a look-up: further users, such as a team, whose memory it reads, too. Their private and system
+    messages stay out. In a URL, give one id or a JSON list."""
     memory_tool: bool | None = None
     """Of a prompt: adds the tool `search_memory` to `arguments`, as `tools`. Add the model's reply, and the next prompt
     has the call's result."""
@@ -1204,8 +1212,8 @@ class ContextBody(Result, frozen=True, kw_only=True, omit_defaults=True):
     """Of a prompt: the tools whose calls and results a long run keeps whole while they fit. In a URL, separate them by
     commas."""
     shared: list[str] | None = None
-    """Of a prompt or a look-up: further users, such as a team, whose memory it reads, too. Their private messages and
-    standing wishes stay out. In a URL, give one id or a JSON list."""
+    """Of a prompt or a look-up: further users, such as a team, whose memory it reads, too. Their private and system
+    messages stay out. In a URL, give one id or a JSON list."""
     memory_tool: bool | None = None
     """Of a prompt: adds the tool `search_memory` to `arguments`, as `tools`. Add the model's reply, and the next prompt
     has the call's result."""
@@ -1276,8 +1284,8 @@ class LookUpBody(Result, frozen=True, kw_only=True, omit_defaults=True):
     other_agent_ids: list[str] | None = None
     """With `user_id` and `agent_id`: also the sessions with these agents."""
     shared: list[str] | None = None
-    """Of a prompt or a look-up: further users, such as a team, whose memory it reads, too. Their private messages and
-    standing wishes stay out. In a URL, give one id or a JSON list."""
+    """Of a prompt or a look-up: further users, such as a team, whose memory it reads, too. Their private and system
+    messages stay out. In a URL, give one id or a JSON list."""
     max_tokens: int | None = None
     """Of the result. Default: 1200 for a query, 5333 for a message or a chat, else 1600."""
     limit: int | None = None

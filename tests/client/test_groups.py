@@ -256,7 +256,10 @@ def test_an_old_question_brings_a_late_answer(engram: Engram, team: User, channe
 
 def test_an_old_question_brings_its_own_answer_and_not_the_next(engram: Engram, team: User, channel: Session) -> None:
     add_history(team)
-    channel.add_all([by("Bob", "Is the canteen open?", id="bob"), by("Ann", "May I borrow the projector?", id="ann")])
+    channel.add_all(
+        [by("Bob", "Is the canteen open?", id="bob"), reply("One moment.", reply_to="bob"), by("Cleo", "Hi.")]
+    )
+    channel.add_all([reply("Hello."), by("Ann", "May I borrow the projector?", id="ann")])
     channel.add_all([reply("No, never.", reply_to="bob"), reply("Yes, gladly.", reply_to="ann")])
 
     text = ask_as_member(engram, team, "Can I borrow a projector?", recall="strict")

@@ -1,14 +1,17 @@
 """What a prompt recalls in the course of a chat, and where it stands, on a real node. Texts are model-written."""
 
+from datetime import UTC, datetime
 from itertools import pairwise
 
 import pytest
 
+from engram.recall.context.layout.memory_block import SURPLUS_NOTICE
 from engram_client import Engram, InvalidError, Prompt, User
 from tests.chat_apis.rules import drop_cache_markers
 from tests.chat_apis.sdks import Sdks, count_text_tokens
 from tests.chat_apis.server import ModelServer
-from tests.client.prompts import FORMATS, OPENING, RULES, THINGS, add_history, is_extension, list_messages
+from tests.client.agent_runs import write_step
+from tests.client.prompts import DOINGS, FORMATS, OPENING, RULES, THINGS, add_history, is_extension, list_messages
 
 BOILER = "The boiler was serviced on 4 March by Halvorsen Heating, who charged 185 euros."
 FOLLOW_UPS = ("Translate it into French, please.", "Now format that as a printable checklist.")
@@ -128,7 +131,7 @@ def test_a_memory_that_fits_is_whole_and_cached_and_a_larger_one_stays_short(
 
 
 @pytest.mark.parametrize("explain", [False, True])
-def test_only_an_explanation_tells_the_matches_of_a_whole_memory(user: User, *, explain: bool) -> None:
+def test_a_match_in_a_whole_memory_is_no_guess(user: User, *, explain: bool) -> None:
     add_history(user, THINGS[:3])
     tell(user, BOILER)
 
@@ -136,7 +139,34 @@ def test_only_an_explanation_tells_the_matches_of_a_whole_memory(user: User, *, 
 
     [memories] = [part for part in prompt.context.sections if part.name == "memories"]
     assert len(memories.items) == 37
-    assert (BOILER in [item.excerpt for item in memories.items if not item.guess]) == explain
+    assert [item.guess for item in memories.items[-25:]] == [True] * 24 + [False]
+
+
+def test_a_whole_memory_gives_way_to_a_result_that_needs_its_room(user: User) -> None:
+    add_history(user, THINGS[:8])
+    user.add("Read the meter.")
+    first = user.prompt(max_tokens=2_400)
+    user.add_all(write_step("openai", [("read_meter", {}, "low high " * 600)]))
+
+    second = user.prompt(max_tokens=2_400)
+
+    assert ("low high " * 600 in str(second), second.context.tokens <= 2_400) == (True, True)
+    for prompt, is_whole in ((first, True), (second, False)):
+        [memories] = [part for part in prompt.context.sections if part.name == "memories"]
+        assert {item.in_whole_memory for item in memories.items} == {is_whole}
+
+
+@pytest.mark.parametrize("private", [False, True])
+def test_the_notice_of_further_matches_tells_of_no_private_message(user: User, *, private: bool) -> None:
+    stamp = {"role": "user", "timestamp": "2026-03-19T10:00:00Z"}
+    said = [{"content": f"My {thing} {doing}.", "private": private} for thing in THINGS for doing in DOINGS[:2]]
+    user.session(f"{user.user_id} earlier").add_all([each | stamp for each in ({"content": BOILER}, *said)])
+
+    prompt = ask(
+        user, "What did I say yesterday?", now=datetime(2026, 3, 20, 10, tzinfo=UTC), recall="strict", max_tokens=1_000
+    )
+
+    assert (SURPLUS_NOTICE in str(prompt), BOILER in str(prompt)) == (not private, True)
 
 
 def test_a_small_memory_loses_what_is_erased_at_once_and_has_no_other_users_words(engram: Engram, user: User) -> None:

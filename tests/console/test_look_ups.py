@@ -11,6 +11,7 @@ pytest.importorskip("playwright", reason="NOT CHECKED: the console in a browser;
 from playwright.sync_api import Page, expect
 
 from engram_client import MEMORY_TOOL, Engram, Session
+from tests.client.prompts import THINGS, add_history
 from tests.console.looking import HOSTILE, check_looks, open_screen
 from tests.server_process import ServerProcess, find_free_port
 
@@ -215,6 +216,19 @@ def test_a_shared_line_shows_its_owner_and_is_forgotten_there(page: Page, node: 
         page.get_by_role("dialog").get_by_role("button", name="Forget").click()
         expect(page.locator(".piece", has_text="Trips")).to_have_count(0)
         assert team.facts() == []
+
+
+def test_a_whole_memory_is_not_called_a_guess(page: Page, node: ServerProcess) -> None:
+    with Engram(node.url) as engram:
+        user = engram.user(f"whole-{uuid.uuid4().hex[:6]}")
+        add_history(user, THINGS[:2])
+        chat = user.session(f"{user.user_id}-chat")
+        chat.add("Suggest a name for a comet.")
+        chat.prompt()
+        open_answer(page, chat)
+
+        expect(page.locator(".part.memories .piece .note").first).to_have_text("the whole memory fits")
+        expect(page.locator(".piece.guess")).to_have_count(0)
 
 
 def test_a_linked_answer_shows_the_prompt_for_its_own_question(page: Page, chat: Session) -> None:

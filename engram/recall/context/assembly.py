@@ -49,7 +49,6 @@ def admit_candidates(
         hits=hits,
         reserve=memories[len(hits) :],
         guess_tokens=inputs.guess_tokens,
-        shared_guess_tokens=inputs.shared_guess_tokens,
         long_answer_tokens=request.long_answer_tokens,
         completion_tokens=request.completion_tokens,
         unrelated=[*uninformative, *request.without.filter_hits(selection.unrelated)] if request.explain else [],
@@ -92,7 +91,7 @@ def _complete_sections(
     else:
         in_conversation = [hit for hit in memories if hit.characters_max is None]
         sections += profile.build_sections(in_conversation, time_zone, inputs.count_tokens)
-    if inputs.request.include_date:
+    if inputs.request.include_date and not inputs.sources.shared:
         sections.append(build_today_section(inputs.now_ms, time_zone, inputs.count_tokens))
     # A response lists no other empty section.
     return sort_for_display(each for each in sections if each.rows or each.unrelated_rows or each.name == "core")
@@ -109,11 +108,7 @@ def _add_guesses(
     cut = partial(cut_guess, finder=PassageFinder(inputs.question_text), count_tokens=inputs.count_tokens)
     annotate = partial(notes.messages.annotate, time_zone=candidates.time_zone, count_tokens=inputs.count_tokens)
     long_answers = map(cut, admission.admit_long_answers(group_guesses(selection.long_answers)))
-    own = [hit for hit in selection.guesses if hit.session.user_id not in inputs.sources.shared]
-    shared = [hit for hit in selection.guesses if hit.session.user_id in inputs.sources.shared]
-    guesses: list[list[SearchHit]] = []
-    for hits, tokens in ((own, inputs.guess_tokens), (shared, inputs.shared_guess_tokens)):
-        guesses += take_guesses(map(cut, admission.admit_guesses(group_guesses(hits))), tokens)
+    guesses = take_guesses(map(cut, admission.admit_guesses(group_guesses(selection.guesses))), inputs.guess_tokens)
     return replace(
         candidates,
         long_answers=[annotate(group) for group in long_answers],
@@ -182,12 +177,12 @@ def _add_records_of_admission(
     companions = admission.list_companions(memories)
     withheld = [hit for hit in admission.list_withheld(memories) if hit.rules[-1] not in UNREPORTED_RULES]
     withheld_keys = {message_key(hit.message) for hit in withheld}
-    unrelated = candidates.unrelated[:REPORTED_HITS_MAX]
+    unrelated = admission.admit_unrelated(candidates.unrelated[:REPORTED_HITS_MAX])
     return replace(
         candidates,
         pleas=[finish(hits) for hits in pleas],
         expected_pleas=admission.list_expected_pleas() if needs_pleas else (),
         companions={key: finish(hits) for key, hits in companions.items()},
-        withheld=list(map(admission.mask_reported, withheld)),
-        unrelated=[admission.mask_reported(hit) for hit in unrelated if message_key(hit.message) not in withheld_keys],
+        withheld=withheld,
+        unrelated=[hit for hit in unrelated if message_key(hit.message) not in withheld_keys],
     )

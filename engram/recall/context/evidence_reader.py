@@ -107,10 +107,10 @@ async def _read_other_prompts(
     reads: ContextReads, sources: ContextSources, hits: Sequence[SearchHit]
 ) -> set[MessageKey]:
     """Return the keys of the system prompts of the hits' sessions. A session without a prompt may recall its user's."""
-    others = [hit for hit in hits if sources.opening or sources.get_shared_owner(hit.session)]
-    last_ordinals = dict(sorted([message_key(hit.message) for hit in others if hit.message.role == "system"]))
-    if sources.opening:
-        last_ordinals.pop(sources.opening[0].session_key, None)
+    if not sources.opening:
+        return set()
+    last_ordinals = dict(sorted([message_key(hit.message) for hit in hits if hit.message.role == "system"]))
+    last_ordinals.pop(sources.opening[0].session_key, None)
     return {
         message_key(message)
         for session_key, last_ordinal in last_ordinals.items()

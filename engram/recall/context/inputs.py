@@ -1,7 +1,9 @@
 """The inputs that all kinds of memory share: the conversation, the question, and the sessions that a context may be made of.
 
 A key's restriction is applied here. The key may read every session in `ContextInputs`, so code that reads from these needs no check of its own.
-Of a shared memory, the ranking hides the private messages.
+
+A prompt recalls twice: from the user's own sources, as if there were no team, and then from the shared ones alone. Only a
+look-up searches both together. The ranking hides what stays with a team.
 """
 
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
@@ -88,6 +90,9 @@ class SharedMemory(NamedTuple):
 
     sessions: Sequence[SessionRow]
     home: SessionRow | None
+    file_sessions: Sequence[SessionRow]
+    facts: Mapping[int, Sequence[FactRow]]
+    """By the keys of the sessions."""
 
 
 class WholeMemories(NamedTuple):
@@ -129,7 +134,22 @@ class ContextSources(NamedTuple):
     file_sessions: Sequence[SessionRow] = ()
     """Those with the files of the user and of the agent."""
     shared: Mapping[str, SharedMemory] = {}
-    """By their users. `scope`, `user_sessions` and `file_sessions` have their sessions, too."""
+    """By their users: those whose sessions are in `scope` and `file_sessions`."""
+
+    def add_shared(self, shared: Mapping[str, SharedMemory]) -> "ContextSources":
+        """Return the sources with the messages and files of shared memories."""
+        if not shared:
+            return self
+        return self._replace(
+            scope=[*self.scope, *(row for memory in shared.values() for row in memory.sessions)],
+            file_sessions=[*self.file_sessions, *(row for memory in shared.values() for row in memory.file_sessions)],
+            shared=shared,
+        )
+
+    def switch_to_shared(self, shared: Mapping[str, SharedMemory]) -> "ContextSources":
+        """Return the same conversation with shared memories in place of the user's own."""
+        empty = self._replace(scope=(), home=None, user_sessions=(), own_session_keys=(), note_owner=None)
+        return empty._replace(facts=(), user_facts={}, file_sessions=()).add_shared(shared)
 
     @property
     def readable_session_keys(self) -> list[int]:
@@ -144,6 +164,8 @@ class ContextSources(NamedTuple):
     @property
     def has_other_users(self) -> bool:
         """Whether the scope may have sessions of other users; never if the context is for no user or session."""
+        if self.shared:
+            return True
         own = set(self.own_session_keys)
         is_wide = isinstance(self.scope, WideScope)
         return bool(own) and (is_wide or any(row.user_id and row.session_key not in own for row in self.scope))
@@ -161,18 +183,22 @@ class ContextInputs(NamedTuple):
     """As in the request; 0 also if the question is one that gets no guesses."""
     recall_horizon: int = 0
     """The log index that the context is of, if the recall model may rank it; else 0."""
+    uses_recall_model: bool = True
+    """Whether that ranks its messages; its files in any case."""
     matches_only: bool = False
     """As in `SearchRequest`."""
     mask_codes: bool = False
     """`ENGRAM_MASK_CODES`."""
     whole: WholeMemories = WholeMemories()
 
-    @property
-    def shared_guess_tokens(self) -> int:
-        """What shared memories get on top of `guess_tokens`. In the same room they would push out the user's own."""
-        if self.sources.shared.keys() <= set(self.whole.shared):
-            return 0
-        return self.guess_tokens if self.request.recall == "full" else self.guess_tokens // 2
+    def switch_to_shared(self, shared: Mapping[str, SharedMemory]) -> "ContextInputs":
+        """Return the same question for shared memories alone. Their guesses get half as much as the user's own."""
+        return self._replace(
+            request=self.request._replace(include_summaries=False),
+            sources=self.sources.switch_to_shared(shared),
+            guess_tokens=self.guess_tokens if self.request.recall == "full" else self.guess_tokens // 2,
+            whole=WholeMemories(),
+        )
 
     @property
     def question_text(self) -> str:
@@ -201,22 +227,23 @@ class SourceLoader(NamedTuple):
     short_term_count: int
 
     async def load(self, request: ContextRequest) -> ContextSources:
-        """Return the sources of a context.
+        """Return the sources of a context, without shared memories.
 
         Raises:
             NotFoundError: The session is unknown.
         """
         if isinstance(request.target, ContextOwner):
             sources = await self._load_for_owner(request.target, request)
-            own_id = request.target.user_id
         else:
             sources = await self._load_for_session(request.target, request)
-            own_id = None if sources.session is None else sources.session.user_id
-        for user_id in request.shared:
-            if user_id != own_id:
-                sources = await self._add_shared(sources, user_id, request)
         user_facts = await self.short_term.facts(sources.user_sessions)
         return sources._replace(user_facts=user_facts) if user_facts else sources
+
+    async def load_shared(self, request: ContextRequest, own: ContextSources) -> Mapping[str, SharedMemory]:
+        """Return the shared memories by their users. An unknown one is empty, like one of which all is private."""
+        asker = request.target if isinstance(request.target, ContextOwner) else own.session
+        others = [user_id for user_id in request.shared if asker is None or user_id != asker.user_id]
+        return {user_id: await self._load_memory(user_id, request) for user_id in others}
 
     async def load_conversation(
         self, session_id: str, request: ContextRequest
@@ -303,20 +330,16 @@ class SourceLoader(NamedTuple):
             file_sessions=await self._read_file_sessions(request, owner.user_id, agent_ids, known),
         )
 
-    async def _add_shared(self, sources: ContextSources, user_id: str, request: ContextRequest) -> ContextSources:
-        """Add the memory of another user. Of the key's restriction, only that to a user is lifted."""
+    async def _load_memory(self, user_id: str, request: ContextRequest) -> SharedMemory:
+        """Of the key's restriction, only that to a user is lifted."""
         reach = replace(self.reach, user_id=user_id)
         sessions = await read_sessions_within(self.reads, self.tenant, reach)
-        if not sessions:
-            return sources
-        home = await _read_session(self.reads, self.tenant, home_session_id(user_id), sessions)
         file_owners = () if request.files == "off" else list_readable_owners(user_id, [], reach)
-        file_sessions = await read_file_sessions(self.reads, self.tenant, file_owners, sessions)
-        return sources._replace(
-            scope=[*sources.scope, *sessions],
-            user_sessions=[*sources.user_sessions, *(row for row in sessions if row.fact_count)],
-            file_sessions=[*sources.file_sessions, *file_sessions],
-            shared={**sources.shared, user_id: SharedMemory(sessions, home)},
+        return SharedMemory(
+            sessions,
+            home=await _read_session(self.reads, self.tenant, home_session_id(user_id), sessions),
+            file_sessions=await read_file_sessions(self.reads, self.tenant, file_owners, sessions),
+            facts=await self.short_term.facts([row for row in sessions if row.fact_count]),
         )
 
     async def _read_previous_turns(self, owner: ContextOwner, session_id: str | None) -> Sequence[MessageRow]:

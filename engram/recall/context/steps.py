@@ -1,7 +1,7 @@
 """The steps that a context and a prompt share: load the sources, recall, and build the response."""
 
 from collections.abc import Awaitable, Callable, Collection, Sequence
-from functools import partial
+from functools import partial, reduce
 from itertools import chain
 from typing import Final, NamedTuple
 
@@ -30,6 +30,7 @@ from engram.recall.context.message_recall import MessageSearcher, choose_recall
 from engram.recall.context.packing.candidates import ContextCandidates
 from engram.recall.context.packing.packing import PackedContext
 from engram.recall.context.packing.response import (
+    CandidateExplained,
     Context,
     ContextExplained,
     add_excerpts,
@@ -40,7 +41,8 @@ from engram.recall.context.request import ContextRequest
 from engram.recall.context.selection.query import ContextQuery, build_context_query
 from engram.recall.context.threads import run_on_messages
 from engram.recall.ranking.candidates import Selection
-from engram.recall.search_types import SearchHit, SearchResult
+from engram.recall.ranking.explanation import add_scopes
+from engram.recall.search_types import PleaHit, SearchHit, SearchResult
 from engram.recall.text.small_talk import resembles_small_talk
 from engram.recall.text.text_cache import TEXT_CACHES, TextScope, enter_text_scope
 from engram.util.clock import Clock
@@ -87,6 +89,8 @@ class Recalled(NamedTuple):
     def outside_count(self) -> int:
         """How many messages were searched besides the conversation."""
         sources = self.inputs.sources
+        if sources.shared:
+            return self.result.message_count
         stored = [
             message for message in (*sources.opening, *sources.recent) if is_indexed(message) and message.ordinal >= 0
         ]
@@ -109,16 +113,20 @@ class ContextSteps:
         self._clock = clock
         self._timer = _StageTimer(clock)
 
-    async def recall(self, inputs: ContextInputs, result: SearchResult | None = None) -> Recalled:
+    async def recall(
+        self, inputs: ContextInputs, result: SearchResult | None = None, pleas: Sequence[PleaHit] = ()
+    ) -> Recalled:
         """Return all that may be shown for the request's query, or for the last message of the user.
 
-        With a `result`, the caller has chosen the messages.
+        With a `result`, the caller has chosen the messages. `pleas` are those of a user whose sessions are not searched.
         """
         sections = [await read_section(self._reads, inputs) for read_section in SECTION_READERS]
         notes = await self.read_notes(inputs)
         self._timer.end_stage("read")
         if result is None:
             result = await self.search(inputs, notes)
+        if pleas:
+            result = result._replace(standing=result.standing._replace(pleas=pleas))
         files = await read_files_section(self.searcher, inputs)
         self._timer.end_stage("search")
         return await skip_faulty_messages(partial(self._admit, inputs, sections, files, notes), result)
@@ -222,31 +230,44 @@ class ContextSteps:
         candidates = await _run_admission(inputs, (), selection, notes, admission)
         return recalled._replace(inputs=inputs, candidates=replace(candidates, sections=()), result=result)
 
-    def build_response(self, recalled: Recalled, packed: PackedContext) -> Context:
+    def build_response(self, recalled: Recalled, packed: PackedContext, shared: Recalled | None = None) -> Context:
         """Return the response, with an explanation if the request asks for one."""
         self._timer.end_stage("pack")
-        inputs, candidates, result, files, *_ = recalled
-        request = inputs.request
+        request = recalled.inputs.request
+        parts = [recalled] if shared is None else [recalled, shared]
         session_id = request.target if isinstance(request.target, str) else ""
-        degraded = result.degraded or files.degraded
+        degraded = any(each.result.degraded or each.files.degraded for each in parts)
         context = build_context_response(
             packed, session_id, request.max_tokens, self.log_index, degraded=degraded, context_format=request.format
         )
         if not request.explain:
             return add_excerpts(context, packed, None) if request.with_texts else context
-        explained = ContextExplained(
+        return replace(add_excerpts(context, packed), explain=self._explain(parts, packed))
+
+    def _explain(self, parts: Sequence[Recalled], packed: PackedContext) -> ContextExplained:
+        inputs = parts[0].inputs
+        candidates: list[CandidateExplained] = []
+        for part in parts:
+            is_shared = bool(part.inputs.sources.shared)
+            shown = replace(
+                packed, memories=[hit for hit in packed.memories if bool(hit.message.shared_by) == is_shared]
+            )
+            candidates += explain_candidates(
+                part.candidates, shown, inputs.request.max_tokens - packed.tokens, self.tokens
+            )
+        searches = [part.result.explained for part in parts if part.result.explained is not None]
+        models = {
+            "messages": dict.fromkeys(chain(*(part.result.models for part in parts))),
+            "files": dict.fromkeys(chain(*(part.files.models for part in parts))),
+        }
+        return ContextExplained(
             query=inputs.question and inputs.question.text,
-            candidates=explain_candidates(candidates, packed, request.max_tokens - packed.tokens, self.tokens),
-            search=result.explained,
+            candidates=candidates,
+            search=reduce(add_scopes, searches) if searches else None,
             took_ms=self._timer.took_ms,
             stores=self.loader.short_term.stores,
-            vectors={
-                kind: [describe_model(model) for model in models]
-                for kind, models in (("messages", result.models), ("files", files.models))
-                if models
-            },
+            vectors={kind: list(map(describe_model, names)) for kind, names in models.items() if names},
         )
-        return replace(add_excerpts(context, packed), explain=explained)
 
 
 async def _run_admission(

@@ -20,6 +20,9 @@ CUT_SHARE: Final = 3 / 8
 MESSAGE_TOKENS_MAX: Final = 2_400
 """Neither leaves more."""
 
+SHARED_TOKENS_MAX: Final = 1_000
+"""Shared memories are sure of LEAST_SHARE, up to so many tokens, unless the user's facts and small memory need that room."""
+
 FIRST_REPLY_SHARE: Final = 1 / 8
 """Of the room: what guesses leave free for calls and results, ..."""
 
@@ -40,6 +43,8 @@ class Stock(NamedTuple):
     """Facts, statements and notes, with the frame of the block."""
     files: int = 0
     messages: int = 0
+    shared: int = 0
+    """What is set aside for shared memories. It must not tell how much they hold, since some of that is private."""
 
 
 class Reservation(NamedTuple):
@@ -62,11 +67,16 @@ def is_short(chat: Chat) -> bool:
     return chat.tokens_from[0] <= chat.room * (1 - MEMORY_SHARE_MAX)
 
 
+def measure_shared_room(room: int) -> int:
+    """Return what shared memories are sure to get of a prompt's room."""
+    return min(int(room * LEAST_SHARE), SHARED_TOKENS_MAX)
+
+
 def divide_budget(chat: Chat, stock: Stock, task_tokens: int) -> Reservation:
     """Return what a chat leaves to its memory. `task_tokens` stay however the chat is shortened."""
 
     def reserve(message_tokens: float) -> int:
-        tokens = stock.lists + stock.files + min(message_tokens, MESSAGE_TOKENS_MAX)
+        tokens = stock.lists + stock.files + stock.shared + min(message_tokens, MESSAGE_TOKENS_MAX)
         return int(min(tokens, chat.room * MEMORY_SHARE_MAX))
 
     room = chat.room - task_tokens

@@ -26,6 +26,7 @@ from engram.recall.context.packing.packing import (
 from engram.recall.prompt.budget import (
     Reservation,
     leave_for_replies,
+    measure_shared_room,
     shrink_guesses,
 )
 from engram.recall.prompt.chat.chat import OpenTurn, build_conversation, count_messages
@@ -61,6 +62,7 @@ class PackedPrompt(NamedTuple):
             left_out_tokens=Counter(self.window.left_out_tokens) + Counter(self.compacted_tokens),
             sections=memory.sections,
             memories=memory.memories,
+            whole_memory=memory.whole_memory,
             section_tokens=[*section_tokens, frame_tokens + self.window.tokens],
             omitted=[*memory.omitted, *(each for each in self.window.omitted if each.message_key not in recalled)],
         )
@@ -123,11 +125,17 @@ class PromptPacker:
     def pack(self, room: TurnRoom, memory: MemoryPacker, displaced_tokens: int) -> PackedPrompt:
         """Return the prompt of a turn that fits. Its steps had a first block until the replies cost `displaced_tokens`."""
         least = max(self._reservation.least, 0 if memory.first is None else memory.first.needed_tokens)
-        packed = memory.pack(room.window, max(room.first_tokens, least))
+        shared_tokens = 0 if memory.shared is None else measure_shared_room(self._max_tokens)
+        budget = max(room.first_tokens, least, min(least + shared_tokens, room.whole_tokens))
+        packed = memory.pack(room.window, budget)
         if room.replies is None:
             return PackedPrompt(room.window, packed)
         totals = _total_by_step(room.replies.recent, room.reply_costs)
         tokens, since_tokens = shrink_guesses(packed.context.tokens, least, room.unused_tokens, totals)
+        if since_tokens and memory.shared is not None:  # a team must not make the user's own lines give way sooner
+            alone_tokens = memory._replace(shared=None).pack(room.window, budget).context.tokens
+            alone = shrink_guesses(alone_tokens, least, room.unused_tokens, totals)
+            tokens, since_tokens = max(tokens, alone.tokens), max(since_tokens, alone.since_tokens)
         if since_tokens:
             packed = memory.pack(room.window, tokens)
         replies = self._drop_stale_thinking(room.replies, room.reply_costs, max(since_tokens, displaced_tokens))

@@ -17,17 +17,15 @@ from engram.recall.context.request import ContextRequest, PromptRequest
 from engram.recall.context.steps import ContextSteps, Recalled
 from engram.recall.context.threads import run_packing
 from engram.recall.prompt.arguments import build_arguments
-from engram.recall.prompt.budget import Reservation, Stock, divide_budget, is_short
+from engram.recall.prompt.budget import Reservation, Stock, divide_budget, is_short, measure_shared_room
 from engram.recall.prompt.chat.chat import WINDOW_COUNT_MAX, Chat, OpenTurn, prepare_chat
 from engram.recall.prompt.chat.history import follow_links, mark_old_turns, read_history
 from engram.recall.prompt.chat.sensitive_turns import SensitiveMessageFinder
 from engram.recall.prompt.chat.turns import ChatTurnReader
-from engram.recall.prompt.memory.first_block import FirstBlock, build_first_block
-from engram.recall.prompt.memory.follow_ups import carry_memories
+from engram.recall.prompt.memory.first_block import FirstBlockBuilder
 from engram.recall.prompt.memory.packing import MemoryPacker
-from engram.recall.prompt.memory.second_block import add_reports
+from engram.recall.prompt.memory.reader import Beginning, MemoryReader, RecalledMemory, list_empty_memories
 from engram.recall.prompt.memory.stock import take_stock
-from engram.recall.prompt.memory.whole import list_whole_choices, recall_whole_memory
 from engram.recall.prompt.packing import PackedPrompt, PromptPacker, TurnRoom
 from engram.recall.prompt.run.layout import lay_out_run
 from engram.recall.prompt.run.reader import read_run
@@ -43,7 +41,6 @@ from engram.recall.prompt.window.cut import (
 )
 from engram.recall.prompt.window.packing import WindowPacker
 from engram.recall.prompt.window.pins import choose_pins, read_pin_candidates
-from engram.recall.ranking.candidates import Selection
 from engram.session_ids import is_default_session
 
 T = TypeVar("T")
@@ -58,6 +55,8 @@ class PromptDraft(NamedTuple):
     prompt: PromptRequest
     steps: ContextSteps
     recalled: Recalled
+    shared: Recalled | None
+    """What was found in shared memories."""
     packed: PackedPrompt
     question: MessageRow | None
     stored: Sequence[MessageRow]
@@ -94,7 +93,8 @@ async def draft_prompt(turns: ChatTurnReader, request: ContextRequest, prompt: P
         sources = sources._replace(thread=history.thread.messages)
     prepare = partial(prepare_chat, history, sources, turn, prompt, max_tokens, steps.tokens)
     chat = await run_packing(prepare, max_tokens, len(history.messages))
-    reader = _PromptReader(turns, steps, request, prompt, sources, chat, turn)
+    memory_reader = MemoryReader(turns, steps, await steps.loader.load_shared(request, sources))
+    reader = _PromptReader(turns, steps, request, prompt, sources, chat, turn, memory_reader)
     chat = await reader.add_kept_messages()
     reader = reader._replace(chat=chat)
 
@@ -104,21 +104,27 @@ async def draft_prompt(turns: ChatTurnReader, request: ContextRequest, prompt: P
 
     # 4. Show the whole memory if it fits. Recall once for the question, and fill the rest.
     pack = reader.pack_run if needs_compaction(chat, reservation) else reader.pack_chat
-    recalled, packed = await pack(stock, reservation)
+    (recalled, shared, _), packed = await pack(stock, reservation)
     stored = [*history.messages, *turn.replies]
-    return PromptDraft(prompt, steps, recalled, packed, turn.question, stored, turns.log_index, chat.thread_note)
+    return PromptDraft(
+        prompt, steps, recalled, shared, packed, turn.question, stored, turns.log_index, chat.thread_note
+    )
 
 
 async def finish_prompt(draft: PromptDraft, conversation: list[MessageRow]) -> Context:
     """Return the response, with `conversation` and the memory in the provider's format."""
     build = partial(_build_response, draft, conversation)
-    return await run_packing(build, draft.recalled.inputs.request.max_tokens, len(conversation))
+    context = await run_packing(build, draft.recalled.inputs.request.max_tokens, len(conversation))
+    if context.explain is None or draft.shared is None:
+        return context
+    empty = await list_empty_memories(draft.steps, draft.shared.inputs)
+    return replace(context, explain=replace(context.explain, shared_without_memory=empty))
 
 
 def _build_response(draft: PromptDraft, conversation: list[MessageRow]) -> Context:
     sent = draft.packed._replace(window=replace(draft.packed.window, conversation=conversation))
     arguments = build_arguments(sent, draft.question, draft.prompt, draft.stored, draft.thread_note)
-    context = draft.steps.build_response(draft.recalled, draft.packed.join())
+    context = draft.steps.build_response(draft.recalled, draft.packed.join(), draft.shared)
     return replace(context, arguments=arguments, index=draft.log_index)
 
 
@@ -126,6 +132,17 @@ async def _load_sources(steps: ContextSteps, request: ContextRequest) -> Context
     """Load them with as many messages as Redis keeps for a prompt."""
     count = 2 * steps.loader.short_term_count + LOOK_BACK_MESSAGES
     return await steps.loader._replace(short_term_count=count).load(request)
+
+
+def _choose_beginning(beginnings: Sequence[Beginning], room: TurnRoom) -> tuple[Beginning, int]:
+    """Return the first that the replies have not displaced, and what they cost when they displaced the last one."""
+    displaced_tokens = 0
+    for beginning in beginnings:
+        tokens = 0 if beginning.block is None else room.find_displacement(beginning.block)
+        if not tokens:
+            return beginning, displaced_tokens
+        displaced_tokens = max(displaced_tokens, tokens)
+    return Beginning(), displaced_tokens
 
 
 class _PromptReader(NamedTuple):
@@ -138,6 +155,7 @@ class _PromptReader(NamedTuple):
     sources: ContextSources
     chat: Chat
     turn: OpenTurn
+    memory: MemoryReader
 
     async def add_kept_messages(self) -> Chat:
         """Return the chat with what must stay of its earlier part."""
@@ -152,22 +170,31 @@ class _PromptReader(NamedTuple):
         candidates = await read_pin_candidates(reads, self._session, chat)
         return chat._replace(pins=await self._run(partial(choose_pins, chat, candidates, self._outliner)))
 
-    async def pack_chat(self, stock: Stock, reservation: Reservation) -> tuple[Recalled, PackedPrompt]:
+    async def pack_chat(self, stock: Stock, reservation: Reservation) -> tuple[RecalledMemory, PackedPrompt]:
         """Return the prompt of a chat that is whole or cut, unless the replies call for compaction."""
         start = find_window_start(self.chat, reservation)
         inputs = self._build_inputs(self.chat.messages[start:])
         packer = self._open_packer(inputs, reservation)
         room = await self._run(partial(packer.measure_room, start))
         if room.is_outgrown:
-            recalled, memory = await self._recall(inputs, None)
+            memory = await self.memory.recall(inputs, Beginning())
             run = await self._read_run()
-            return recalled, await self._compact(run, stock, packer, memory, room.reply_tokens_max)
-        first = await self._read_first_block(inputs, stock, room) if fits_whole(self.chat, reservation) else None
-        displaced_tokens = 0 if first is None else room.find_displacement(first)
-        recalled, memory = await self._recall(inputs, None if displaced_tokens else first)
-        return recalled, await self._run(partial(packer.pack, room, memory, displaced_tokens))
+            return memory, await self._compact(run, stock, packer, memory.packer, room.reply_tokens_max)
+        beginnings: list[Beginning] = []
+        if fits_whole(self.chat, reservation) and len(room.window.conversation) > room.window.opening_count:
+            builder = FirstBlockBuilder(self.chat, room.window, room.whole_tokens, self.steps.tokens)
+            start = self._find_start_beside_shared(stock, reservation)
+            if start and (beginning := await self.memory.read_beginning_for_cut(inputs, stock, builder)):
+                beginnings = [beginning]
+                inputs = self._build_inputs(self.chat.messages[start:])
+                room = await self._run(partial(packer.measure_room, start))
+            else:
+                beginnings = await self.memory.list_beginnings(inputs, stock, builder)
+        beginning, displaced_tokens = _choose_beginning(beginnings, room)
+        memory = await self.memory.recall(inputs, beginning)
+        return memory, await self._run(partial(packer.pack, room, memory.packer, displaced_tokens))
 
-    async def pack_run(self, stock: Stock, reservation: Reservation) -> tuple[Recalled, PackedPrompt]:
+    async def pack_run(self, stock: Stock, reservation: Reservation) -> tuple[RecalledMemory, PackedPrompt]:
         """Return the prompt of a run that did not fit when its question was asked."""
         run = await self._read_run()
         # "Continue" follows up on a task that may lie far back.
@@ -175,8 +202,16 @@ class _PromptReader(NamedTuple):
         first = min(message.ordinal for message in latest)
         requests = await self._read_messages(each.ordinal for each in run.list_requests() if each.ordinal < first)
         inputs = self._build_inputs([*requests, *latest])
-        recalled, memory = await self._recall(inputs, None)
-        return recalled, await self._compact(run, stock, self._open_packer(inputs, reservation), memory, -1)
+        memory = await self.memory.recall(inputs, Beginning())
+        return memory, await self._compact(run, stock, self._open_packer(inputs, reservation), memory.packer, -1)
+
+    def _find_start_beside_shared(self, stock: Stock, reservation: Reservation) -> int:
+        """Return where to cut a chat that leaves shared memories too little: where it would soon be cut anyway."""
+        if not self.memory.shared:
+            return 0
+        stock = stock._replace(shared=measure_shared_room(self.request.max_tokens))
+        least = divide_budget(self.chat, stock, self.chat.pins.tokens).least
+        return find_window_start(self.chat, Reservation(least, max(least, reservation.beside_cut)))
 
     def _build_inputs(self, window: Sequence[MessageRow]) -> ContextInputs:
         task = find_current_task(window, window) or self.sources.task
@@ -194,32 +229,6 @@ class _PromptReader(NamedTuple):
             self.sources.time_zone,
         )
         return PromptPacker(windows, self.turn, reservation)
-
-    async def _read_first_block(self, inputs: ContextInputs, stock: Stock, room: TurnRoom) -> FirstBlock | None:
-        window = room.window
-        if len(window.conversation) == window.opening_count:
-            return None
-        tokens = room.whole_tokens
-        for whole in list_whole_choices(inputs, tokens):
-            if recalled := await recall_whole_memory(self.steps, inputs, whole, stock, tokens):
-                build = partial(build_first_block, recalled, whole, self.chat, stock, window, tokens, self.steps.tokens)
-                if first := await self._run(build):
-                    return first
-        return None
-
-    async def _recall(self, inputs: ContextInputs, first: FirstBlock | None) -> tuple[Recalled, MemoryPacker]:
-        """Recall for the question, and for what it follows up on."""
-        if first is not None:
-            inputs = inputs._replace(whole=first.whole)
-        if first is None or first.needs_search:
-            recalled = await carry_memories(self.turns, self.steps, await self.steps.recall(inputs))
-        elif self.request.explain:  # it tells the matches from the other lines
-            recalled = await self.steps.recall(inputs)
-        else:
-            recalled = await self.steps.recall(inputs, first.recalled.result._replace(selection=Selection()))
-        if first is not None:
-            recalled = add_reports(recalled, first)
-        return recalled, MemoryPacker(recalled.candidates, self.request, self.steps.tokens, first)
 
     async def _compact(
         self, run: Run, stock: Stock, packer: PromptPacker, memory: MemoryPacker, reply_room: int

@@ -5,7 +5,7 @@ Most scopes are searched more than once before they get a new message.
 
 from bisect import bisect_right
 from collections.abc import Hashable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field, replace
 from functools import cached_property
 from itertools import accumulate, chain
 from threading import Lock
@@ -20,6 +20,7 @@ from engram.recall.index.call_ids import ANY_CALL
 from engram.recall.index.protocol import RecallIndex
 from engram.recall.index.session import (
     BY_ASSISTANT,
+    BY_SYSTEM,
     BY_USER,
     EPISODE_GAP_MS,
     FIRST_PERSON,
@@ -62,6 +63,11 @@ ACTIONS_WEIGHT_MIN: Final = 64
 
 HASH_BUCKETS: Final = 2**16
 
+_PLACE_FLAGS: Final = BY_USER | BY_ASSISTANT | STARTS_EPISODE | HAS_CALL | HAS_SEVERAL_CALLS | IS_STEP
+"""These say where a row stands in its conversation, and nothing of its words."""
+
+_NO_SPEAKER: Final = 2**16 - 1
+
 Numbers = npt.NDArray[np.integer]
 Booleans = npt.NDArray[np.bool_]
 
@@ -86,6 +92,34 @@ class ScopeFrame:
     """Comparable only within a session."""
     sizes: Sequence[int]
     """Rows of each session."""
+    _member_views: dict[tuple[bool, ...], "ScopeFrame"] = field(default_factory=dict, init=False)
+
+    def view_as_member(self, is_shared: tuple[bool, ...]) -> "ScopeFrame":
+        """Return the frame without a trace of what stays with a team, given which sessions are shared.
+
+        That is their system messages, and what is private or off the record. Those rows keep their places, and are
+        marked as private.
+        """
+        if is_shared not in self._member_views:
+            stays = _has_flag(self.exchange_flags, IS_PRIVATE | OFF_THE_RECORD | BY_SYSTEM)
+            is_hidden = stays & np.repeat(is_shared, self.sizes)
+            if not is_hidden.any():
+                return self
+            self._member_views[is_shared] = self._blank_rows(is_hidden)
+        return self._member_views[is_shared]
+
+    def _blank_rows(self, is_hidden: Booleans) -> "ScopeFrame":
+        lengths = self.lengths * ~is_hidden
+        is_reply = self.turns.is_reply & ~is_hidden & ~np.roll(is_hidden, 1)
+        return replace(
+            self,
+            lengths=lengths,
+            flags=np.where(is_hidden, self.flags & _PLACE_FLAGS | IS_PRIVATE, self.flags),
+            episode_lengths=np.bincount(self.episodes, lengths).astype(self.episode_lengths.dtype),
+            turns=neighbour_turns.measure_talk(is_reply, lengths.astype(np.uint32)),
+            shapes=self.shapes * ~is_hidden,
+            speakers=np.where(is_hidden, np.uint16(_NO_SPEAKER), self.speakers),
+        )
 
     @cached_property
     def starts(self) -> list[int]:

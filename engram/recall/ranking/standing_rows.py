@@ -110,13 +110,8 @@ def _find_instructions(timeline: Timeline, is_own: Booleans) -> Mapping[MessageK
     if not frame.has_instructions:
         return {}
     has_instruction = frame.flags & HAS_INSTRUCTION != 0
-    is_answered = np.append(frame.by_assistant[1:] & frame.continues_episode, False)
-    if frame.replies.has_links:
-        is_linked = frame.by_assistant & (frame.replies.parents != NO_ROW)
-        is_answered[:-1] &= ~is_linked[1:]
-        is_answered[frame.replies.parents[is_linked]] = True
-    # Where people talk to each other, only what the assistant answers was said to it.
-    is_counted = is_own & (is_answered | ~_mark_talk(timeline))
+    is_answered = _mark_answered(frame)
+    is_counted = is_own & _mark_said_to_assistant(timeline)
     instructions = _take_latest(frame, is_counted & has_instruction, ROWS_MAX)
     if not instructions:
         return {}
@@ -126,6 +121,30 @@ def _find_instructions(timeline: Timeline, is_own: Booleans) -> Mapping[MessageK
     may_revoke &= ~has_instruction & (frame.whens_ms >= frame.whens_ms[instructions].min())
     revocations = _take_latest(frame, is_counted & may_revoke, 2 * ROWS_MAX)
     return {timeline.find_key(row): bool(has_instruction[row]) for row in (*instructions, *revocations)}
+
+
+def list_flags(timeline: Timeline, rows: Numbers | Sequence[int]) -> list[int]:
+    """Return the `exchange_flags` of rows. What no context lists as an instruction is an ordinary remark."""
+    flags = timeline.frame.exchange_flags[rows]
+    if (flags & HAS_INSTRUCTION).any():
+        is_remark = timeline.is_shared | ~_mark_said_to_assistant(timeline)
+        flags[is_remark[rows]] &= ~np.uint32(HAS_INSTRUCTION)
+    listed: list[int] = flags.tolist()
+    return listed
+
+
+def _mark_said_to_assistant(timeline: Timeline) -> Booleans:
+    """Where people talk to each other, only what the assistant answers was said to it."""
+    return _mark_answered(timeline.frame) | ~_mark_talk(timeline)
+
+
+def _mark_answered(frame: ScopeFrame) -> Booleans:
+    is_answered = np.append(frame.by_assistant[1:] & frame.continues_episode, False)
+    if frame.replies.has_links:
+        is_linked = frame.by_assistant & (frame.replies.parents != NO_ROW)
+        is_answered[:-1] &= ~is_linked[1:]
+        is_answered[frame.replies.parents[is_linked]] = True
+    return is_answered
 
 
 def _find_remarks(

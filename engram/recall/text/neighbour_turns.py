@@ -44,7 +44,12 @@ def find_talk_turns(
     """Return the turns of rows: whether a person speaks, whether an episode starts, who speaks, how many terms."""
     is_reply = np.zeros(len(person), np.bool_)
     is_reply[1:] = person[1:] & person[:-1] & ~starts[1:] & (speakers[1:] != speakers[:-1])
-    counts = np.ones(len(person), np.uint8)
+    return measure_talk(is_reply, lengths)
+
+
+def measure_talk(is_reply: Booleans, lengths: npt.NDArray[np.uint32]) -> TalkTurns:
+    """Return the turns of rows, given `TalkTurns.is_reply` and how many terms each has."""
+    counts = np.ones(len(is_reply), np.uint8)
     if not np.count_nonzero(is_reply):
         return TalkTurns(is_reply, counts, lengths.copy())
     return TalkTurns(is_reply, sum_with_neighbours(counts, is_reply), sum_with_neighbours(lengths, is_reply))

@@ -12,7 +12,7 @@ CHAT = build_chat([say(TASK)])
 SIZES = st.integers(0, 4_000)
 
 
-@given(st.builds(Stock, SIZES, SIZES, SIZES), SIZES)
+@given(st.builds(Stock, SIZES, SIZES, SIZES, st.just(0)), SIZES)
 def test_a_memory_gets_its_share_and_no_more_than_it_holds(stock, task_tokens):
     least, beside_cut = divide_budget(CHAT, stock, task_tokens)
 

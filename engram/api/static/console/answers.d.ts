@@ -23,6 +23,7 @@ export interface CandidateExplained {
   search: HitExplained | null;
   rules?: string[];
   name?: string | null;
+  shared_by?: string | null;
 }
 
 export interface ChangedDocument {
@@ -180,6 +181,7 @@ export interface ContextExplained {
   took_ms: Record<string, number>;
   vectors?: Record<string, string[]>;
   stores?: Record<string, "primary" | "redis">;
+  shared_without_memory?: string[];
 }
 
 export interface ContextTurns {
@@ -686,6 +688,7 @@ export interface Item {
   guess?: boolean;
   masked?: boolean;
   shared_by?: string | null;
+  in_whole_memory?: boolean;
 }
 
 export interface JobView {
@@ -802,6 +805,7 @@ export interface LeftOut {
   index?: number | null;
   excerpt?: string | null;
   name?: string | null;
+  shared_by?: string | null;
 }
 
 export interface ListedUser {

@@ -1,6 +1,7 @@
 // Compares two contexts in one list: common items are collapsed, and the others are marked.
 
 import { h, userText } from "./dom.js";
+import { isGuess } from "./explanations.js";
 import { renderPlace } from "./files.js";
 import { renderTokenBreakdown } from "./knowledge_panel.js";
 import { createFieldFactory, linkWithChanges, renderCollapsibleForm } from "./router.js";
@@ -129,7 +130,7 @@ function renderDiff(items, getSide, description) {
         item.role ? [userText(item.name ?? item.role), ": "] : item.file && [renderPlace(item), ": "],
         userText(item.excerpt, "text"),
       ),
-      h("small", { title: formatDateTime(item.timestamp) }, item.guess ? "a guess, " : "", formatDate(item.timestamp)),
+      h("small", { title: formatDateTime(item.timestamp) }, isGuess(item) ? "a guess, " : "", formatDate(item.timestamp)),
     );
   };
   const same = items.filter((item) => getSide(item) === "both");

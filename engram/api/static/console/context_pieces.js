@@ -5,7 +5,7 @@ import { findItemLoader } from "./editables.js";
 import { linkToFile, renderForgetFile, renderPlace } from "./files.js";
 import { renderMemoryActions } from "./memory_dialog.js";
 import { linkTo } from "./router.js";
-import { explainItem, findCandidate, isStepList, renderScores } from "./explanations.js";
+import { explainItem, findCandidate, isGuess, isStepList, renderScores } from "./explanations.js";
 import { formatCount, formatDate, formatTime } from "./format.js";
 
 /** @import { Context, Item } from "./answers.d.ts" */
@@ -29,7 +29,7 @@ export function renderSection(context, { name, heading, pieces }, view) {
     ...pieces.map((piece, position) => {
       if (!("item" in piece)) return piece;
       const { short, full } = explainItem(context, name, piece.item, position, pieces.length);
-      const isSame = short === previousReason && !piece.item.guess; // other repeated reasons are shown once
+      const isSame = short === previousReason && !isGuess(piece.item); // other repeated reasons are shown once
       previousReason = short;
       return renderPiece(context, piece, isSame ? "" : short, full, view);
     }),
@@ -56,7 +56,7 @@ export function renderPiece(context, { section, item, text }, short, full, { use
   );
   return h(
     "details",
-    { class: item.guess ? "piece guess" : "piece", name: "piece" },
+    { class: isGuess(item) ? "piece guess" : "piece", name: "piece" },
     h("summary", {}, userText(text, "text"), h("span", { class: "note" }, short)),
     h(
       "div",

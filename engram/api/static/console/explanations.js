@@ -60,6 +60,11 @@ const GUESS_REASON = {
   full: "It may be unrelated to the question. It is shown because the budget had room for it.",
 };
 
+const WHOLE_REASON = {
+  short: "the whole memory fits",
+  full: "All of this memory fits, so the model gets it whatever is asked.",
+};
+
 /** @type {Record<string, { short: string, full?: string }>} */
 const CHANGES_BY_RULE = {
   secret: { short: "a secret is masked" },
@@ -132,6 +137,11 @@ export function explainItem(context, section, item, position, count) {
   }
 }
 
+/** @param {Item} item */
+export function isGuess(item) {
+  return Boolean(item.guess) && !item.in_whole_memory;
+}
+
 /**
  * Return whether an item stands for many steps of a compacted run. Its id is that of only one of them.
  *
@@ -168,7 +178,7 @@ function explainMessage(item, isLast) {
 function explainMemory(context, item) {
   const candidate = findCandidate(context, item);
   const reason = item.guess && candidate?.reason !== "plea" && candidate?.reason !== "carried"
-    ? GUESS_REASON
+    ? (item.in_whole_memory ? WHOLE_REASON : GUESS_REASON)
     : (candidate && explainRelatedMemory(context, candidate)) ?? explainMatch(context, item, candidate);
   const parts = [reason, ...(candidate?.rules ?? []).flatMap((rule) => CHANGES_BY_RULE[rule] ?? [])];
   if (item.left_out_tokens) {

@@ -5,5 +5,5 @@ the `evidence` of the context. The longer rules have modules of their own.
 
 A wrongly added line costs tokens, and a wrongly hidden one may cost an allergy. So a guess about what a sentence means
 may add a line, but should not hide one. The restrictions of keys are no rule here: `inputs` applies them earlier.
-The private messages of a shared memory never get here, since a rule reports what it withholds: the ranking hides them.
+What stays with a team never gets here: the ranking hides it.
 """

@@ -23,7 +23,7 @@ class Evidence(NamedTuple):
     without: Exclusions
     private: PrivateMode
     other_prompts: Collection[MessageKey]
-    """The system prompts of other sessions, if this one has its own, and those of shared memories."""
+    """The system prompts of other sessions, if this one has its own."""
     outdated: Collection[MessageKey]
     """The sources of ended statements, and of replaced notes."""
     delicate: Collection[MessageKey]

@@ -11,7 +11,11 @@ from engram.recall.search_types import SearchHit
 MessageKind = Literal["conversation", "match", "turn", "long_answer", "guess", "partner", "plea"]
 """A partner is the other part of an exchange."""
 
-PieceKind = Literal["date", "fact", "statement", "note", "wish", "summary", "passage", "guessed_passage"]
+PieceKind = Literal[
+    "date", "fact", "statement", "note", "wish", "summary", "passage", "guessed_passage", "shared_piece"
+]
+"""A shared piece is a fact, a statement or a matching passage of a shared memory."""
+
 LineKind = MessageKind | PieceKind
 
 

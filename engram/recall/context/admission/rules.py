@@ -105,7 +105,16 @@ _GUESSES: Final[tuple[LineKind, ...]] = ("guess", "long_answer")
 _MEMORIES: Final[tuple[LineKind, ...]] = ("match", "partner", "plea", *_GUESSES)
 _MATCHES: Final[tuple[LineKind, ...]] = ("match", "turn", "conversation")
 
-PLEA_SUBJECTS: Final[tuple[LineKind, ...]] = ("match", *_GUESSES, "fact", "statement", "note", "wish", "summary")
+PLEA_SUBJECTS: Final[tuple[LineKind, ...]] = (
+    "match",
+    *_GUESSES,
+    "fact",
+    "statement",
+    "note",
+    "wish",
+    "summary",
+    "shared_piece",
+)
 """The kinds of line that a plea may be about."""
 
 RULES: Final = (
@@ -121,7 +130,7 @@ RULES: Final = (
     Rule("guessed_wish", (*_GUESSES, "partner"), lambda line, evidence: evidence.wishes.check_guess(line)),
     Rule(
         "secret",
-        (*_MEMORIES, "summary", "wish", "note", "guessed_passage"),
+        (*_MEMORIES, "summary", "wish", "note", "guessed_passage", "shared_piece"),
         lambda line, evidence: evidence.secrets.check_secret(line),
     ),
     Rule(

@@ -2,7 +2,8 @@
 
 A secret is shown if its message matches the question clearly, or if it matches and the question names what it is: "my
 Stripe key". An earlier question does not count, nor does an English one that asks how or why, or is about "a password".
-That of a tool call or of a shared memory is shown only if the question names it. A search masks a call's, too.
+That of a tool call or of a shared memory, also in its facts and files, is shown only if the question names it.
+A search masks a call's, too.
 
 The latest sure secrets are also masked where another message repeats them. A message whose secret cannot be cut out is
 withheld, and a sentence with a secret is no standing instruction. A *code* has a weaker sign than a secret, or with
@@ -132,6 +133,8 @@ class Secrets:
             return None
         own = self._find_own_secrets(line)
         secrets = {*own, *self._find_repeats(line)}
+        if line.kind == "shared_piece" and secrets and self._names_secret and _share_word(self._question, line.text):
+            return None
         if secrets and self._asks_for_secret(_detach_later_message(line)):
             # "Did you log in to the portal?" matches the call clearly, and does not ask for its password.
             if line.flags & BY_USER or names_credential(self._question):

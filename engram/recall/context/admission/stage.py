@@ -94,7 +94,7 @@ class Admission:
         masked: dict[int, ContextPiece] = {}
         failed: set[int] = set()
         for row in section.rows:
-            kind: PieceKind = "guessed_passage" if section.is_guess(row) else PIECE_KINDS[section.name]
+            kind = _choose_kind(section, row)
             session_key = self._evidence.session_key if kind == "summary" else None
             if isinstance(row, MessageRow):
                 session_key = row.session_key
@@ -173,12 +173,13 @@ class Admission:
         """Return the messages that a rule withheld, each once, unless they are among the `memories` in another role."""
         return [hit for key, hit in self._withheld.items() if key not in memories]
 
-    def mask_reported(self, hit: SearchHit) -> SearchHit:
-        """Return a message that is left out, as an explanation may quote it: a shared one without its secrets."""
-        if hit.session.user_id not in self._evidence.shared_users:
-            return hit
-        line = Line("guessed_passage", hit.message.text, hit.message.session_key)
-        return replace(hit, message=hit.message._replace(text=self._admit_piece(line, hit.message).text or ""))
+    def admit_unrelated(self, hits: Iterable[SearchHit]) -> Iterator[SearchHit]:
+        """Yield the messages that an explanation may quote as unrelated; a shared one only as a guess would show it."""
+        for hit in hits:
+            if hit.session.user_id not in self._evidence.shared_users:
+                yield hit
+            elif message_key(hit.message) not in self._withheld and (message := self._admit_quoted(hit)):
+                yield replace(hit, message=message._replace(shared_by=hit.session.user_id))
 
     def _list_before_pleas(self, recent: Sequence[MessageRow]) -> list[MessageRow]:
         """An old conversation is resumed, and a plea came in between."""
@@ -266,6 +267,12 @@ class Admission:
         if decision.is_shortened:
             return replace(changed, left_out_tokens=max(message.tokens - tokens, 1))
         return changed
+
+
+def _choose_kind(section: ListSection, row: ContextPiece) -> PieceKind:
+    if section.is_guess(row):
+        return "guessed_passage"
+    return "shared_piece" if row.log_index in section.shared_owners else PIECE_KINDS[section.name]
 
 
 def _choose_better(lead: SearchHit, own: SearchHit | None) -> SearchHit:

@@ -94,6 +94,10 @@ class _PassageSection(ListSection, frozen=True, kw_only=True):
         heading = _choose_heading(self.rows, sum(key not in counts for key in self.named_files))
         return super().text_section._replace(heading=LINE_JOINER.join([heading, *filter(None, notices)]))
 
+    def join(self, later: ListSection) -> ListSection:
+        assert isinstance(later, _PassageSection), "it has the same name"
+        return replace(super().join(later), named_files={*self.named_files, *later.named_files})
+
     def split_by_owner(self) -> OwnedLines:
         of_user = [row for row in self.rows if row.chosen.session.user_id is not None]
         of_app = [row for row in self.rows if row.chosen.session.user_id is None]
@@ -152,7 +156,7 @@ async def _select_passages(
 
 def _build_section(selection: PassageSelection, inputs: ContextInputs) -> ListSection:
     pieces = list(_build_pieces(selection, inputs))
-    unrelated = PassageSelection(selection.unrelated[:UNRELATED_REPORTED_MAX])
+    unrelated = list(_build_pieces(PassageSelection(selection.unrelated[:UNRELATED_REPORTED_MAX]), inputs))
     is_related = selection.relevance == "related"
     tokens_max = inputs.request.max_tokens if selection.named_files else FILES_TOKENS_MAX
     match_tokens, tokens_max = _limit_guesses(pieces, inputs, tokens_max)
@@ -170,11 +174,11 @@ def _build_section(selection: PassageSelection, inputs: ContextInputs) -> ListSe
         format_notice=_format_notice,
         get_id=attrgetter("chosen.passage.line_id"),
         build_item=_build_item,
-        shared_owners=_list_shared_owners(pieces, inputs),
+        shared_owners=_list_shared_owners([*pieces, *unrelated], inputs),
         token_budget=lambda max_tokens: min(int(max_tokens * FILES_SHARE), match_tokens),
         tokens_max=tokens_max,
         final_tokens_max=FILES_TOKENS_MAX if is_related else 0,
-        unrelated_rows=list(_build_pieces(unrelated, inputs)),
+        unrelated_rows=unrelated,
         is_guess=attrgetter("chosen.is_guess"),
     )
 

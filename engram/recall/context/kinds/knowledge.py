@@ -146,14 +146,14 @@ NO_STATEMENTS: Final = StatementSet(())
 
 
 async def read_knowledge_section(reads: ContextReads, inputs: ContextInputs) -> ListSection:
-    """Return the current statements about the user, those of the conversation's session and the shared ones, newest first."""
+    """Return the current statements about the user and those of the conversation's session, or the shared ones; newest first."""
     request, sources = inputs.request, inputs.sources
     statements = about_user = await read_statements(reads, sources.home)
-    if sources.session is not None:
+    if sources.session is not None and not sources.shared:
         statements = about_user.merge_with_session(
             await read_statements(reads, sources.session), sources.session.session_key
         )
-    rankings = [_select_lines(statements, inputs, request.without.statements)]
+    rankings = [] if sources.shared else [_select_lines(statements, inputs, request.without.statements)]
     owners: dict[int, str] = {}
     for user_id, memory in sources.shared.items():  # the statements of two owners never end each other
         if lines := _select_lines(await read_statements(reads, memory.home), inputs):
@@ -169,7 +169,7 @@ async def read_knowledge_section(reads: ContextReads, inputs: ContextInputs) -> 
         build_item=_build_knowledge_item,
         session_ids=ChainMap(about_user.session_ids, dict.fromkeys(owners, "")),
         shared_owners=owners,
-        token_budget=lambda max_tokens: min(len(rankings) * _token_budget(max_tokens), max_tokens // 2),
+        token_budget=lambda max_tokens: _share_budget(max_tokens, len(rankings)),
     )
 
 
@@ -202,6 +202,11 @@ async def read_statements(reads: ContextReads, session: SessionRow | None) -> St
     if session is None or not session.record_count:
         return NO_STATEMENTS
     return await reads.derive_from_records(session, COLLECTION, parse_statement_records)
+
+
+def _share_budget(max_tokens: int, owner_count: int) -> int:
+    """Each owner has a budget, up to a quarter of the whole for all."""
+    return min(owner_count * _token_budget(max_tokens), max(_token_budget(max_tokens), max_tokens // 4))
 
 
 def _token_budget(max_tokens: int) -> int:

@@ -71,6 +71,9 @@ class Item(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     ] = False
     masked: Annotated[bool, Meta(description="true: a secret or a code in it is shown as `[hidden]`")] = False
     shared_by: Annotated[str, Meta(description="the user of `shared` whose memory it is from")] | None = None
+    in_whole_memory: Annotated[
+        bool, Meta(description="true: a prompt has this message whatever is asked, because all of its memory fits")
+    ] = False
 
 
 def build_message_item(

@@ -6,6 +6,7 @@ put its name into `SectionName`.
 
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from datetime import tzinfo
+from itertools import chain
 from typing import Any, Final, Literal, NamedTuple, get_args
 
 import msgspec
@@ -90,6 +91,17 @@ class ListSection(msgspec.Struct, frozen=True, kw_only=True):
         lines = [(self.format_line_start(row), row.text) for row in self.rows]
         return TextSection(self.heading, lines, any(row.log_index in self.shared_owners for row in self.rows))
 
+    def join(self, later: "ListSection") -> "ListSection":
+        """Return one section with the pieces of both, which have the same name."""
+        return msgspec.structs.replace(
+            later,
+            rows=[*self.rows, *later.rows],
+            masked_rows=[*self.masked_rows, *later.masked_rows],
+            session_ids={**self.session_ids, **later.session_ids},
+            shared_owners={**self.shared_owners, **later.shared_owners},
+            whole_messages={*self.whole_messages, *later.whole_messages},
+        )
+
     def split_by_owner(self) -> OwnedLines:
         """Return the lines that are memory about the user, and those that the app has provided."""
         return OwnedLines(self.text_section)
@@ -98,6 +110,14 @@ class ListSection(msgspec.Struct, frozen=True, kw_only=True):
 def sort_for_display(sections: Iterable[ListSection]) -> list[ListSection]:
     """Return the sections in the order in which a context shows them."""
     return sorted(sections, key=lambda section: _DISPLAY_ORDER[section.name])
+
+
+def join_lists(*groups: Iterable[ListSection]) -> list[ListSection]:
+    """Return one section of each name, in the order in which a context shows them."""
+    sections: dict[SectionName, ListSection] = {}
+    for section in chain(*groups):
+        sections[section.name] = sections[section.name].join(section) if section.name in sections else section
+    return sort_for_display(sections.values())
 
 
 class _DateLine(NamedTuple):

@@ -46,8 +46,6 @@ class BudgetAllocation:
     memory_tokens: int = 0
     plea_tokens: int = 0
     """A part of these, which does not count towards the limit of guesses."""
-    shared_tokens: int = 0
-    """Another such part: the lines of shared memories."""
     guesses: dict[MessageKey, SearchHit] = field(default_factory=dict)
     """Those of `memories` that were added last: guesses, and long answers with their requests."""
     companions: dict[MessageKey, SearchHit] = field(default_factory=dict)
@@ -143,8 +141,6 @@ class BudgetAllocation:
     def add_memory(self, message: MessageRow, cost: int) -> None:
         self.spent += cost
         self.memory_tokens += cost
-        if message.shared_by is not None:
-            self.shared_tokens += cost
         self.memories[message_key(message)] = message
 
     def add_group(self, hits: Sequence[SearchHit], tokens_max: int) -> list[SearchHit]:

@@ -80,9 +80,6 @@ SHORT_MESSAGE_TOKENS: Final = 50
 SMALL_REST_TOKENS: Final = 150
 """A passage that lacks no more becomes whole."""
 
-SHARED_GUESSES_SHARE: Final = 1 / 3
-"""Of what the matches leave: what the guesses of shared memories get before the user's own."""
-
 CARRIED_TOKENS_MAX: Final = 1_500
 """For the memories of the requests that a question follows up on. They leave it half of what is free.
 
@@ -171,7 +168,6 @@ def add_long_answers(allocation: BudgetAllocation, spent_max: int) -> BudgetAllo
         memories={},
         memory_tokens=0,
         plea_tokens=0,
-        shared_tokens=0,
         guesses={},
         companions={},
         uncut={},
@@ -205,7 +201,7 @@ def add_guesses(allocation: BudgetAllocation, spent_max: int) -> None:
     notice_cost = allocation.costs.count_heading(candidates.guesses_notice)
     spent_max -= notice_cost
     counted_tokens = allocation.memory_tokens - allocation.plea_tokens + notice_cost
-    own_max = allocation.spent + candidates.guess_tokens - counted_tokens
+    guess_max = allocation.spent + candidates.guess_tokens - counted_tokens
     _add_groups(allocation, candidates.carried, min((spent_max - allocation.spent) // 2, CARRIED_TOKENS_MAX))
     optional_max = spent_max
     if candidates.has_further_matches:
@@ -217,37 +213,16 @@ def add_guesses(allocation: BudgetAllocation, spent_max: int) -> None:
             optional_max - allocation.spent, candidates.further_match_tokens - allocation.memory_tokens
         )
         _add_memories(allocation, hits, len(allocation.memories) + len(hits), further_tokens)
-    own_max += allocation.shared_tokens
     spent = allocation.spent
     _unfold(allocation, spent_max, partial(_may_take_free_budget, allocation))
-    own_guesses, shared_guesses = _split_guesses(candidates.guesses)
-    _add_shared_guesses(allocation, shared_guesses, int((optional_max - allocation.spent) * SHARED_GUESSES_SHARE))
-    own_max = min(own_max + allocation.spent - spent, optional_max)  # a long log must not push out an allergy
+    guess_max = min(guess_max + allocation.spent - spent, optional_max)  # a long log must not push out an allergy
     if candidates.guess_tokens:
-        _unfold(allocation, (allocation.spent + own_max) // 2, lambda repeats: repeats.lead.message.role == "user")
-    _add_groups(allocation, [*candidates.long_answers, *own_guesses], own_max - allocation.spent)
+        _unfold(allocation, (allocation.spent + guess_max) // 2, lambda repeats: repeats.lead.message.role == "user")
+    _add_groups(allocation, [*candidates.long_answers, *candidates.guesses], guess_max - allocation.spent)
     if candidates.guess_tokens:
-        _unfold(allocation, own_max, lambda _: True)
-    _add_shared_guesses(allocation, shared_guesses, optional_max - allocation.spent)
+        _unfold(allocation, guess_max, lambda _: True)
     if allocation.guesses:
         allocation.spent += notice_cost
-
-
-def _split_guesses(groups: Iterable[Sequence[SearchHit]]) -> tuple[list[Sequence[SearchHit]], ...]:
-    """Return the groups of the user's own memory, and those of shared memories."""
-    own: list[Sequence[SearchHit]] = []
-    shared: list[Sequence[SearchHit]] = []
-    for group in groups:
-        if group and group[0].message.shared_by:
-            shared.append(group)
-        else:
-            own.append(group)
-    return own, shared
-
-
-def _add_shared_guesses(allocation: BudgetAllocation, groups: Iterable[Sequence[SearchHit]], tokens_max: int) -> None:
-    tokens = min(allocation.candidates.shared_guess_tokens - allocation.shared_tokens, tokens_max)
-    _add_groups(allocation, groups, tokens)
 
 
 def _measure_small_rests(candidates: ContextCandidates) -> int:

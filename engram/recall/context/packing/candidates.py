@@ -49,8 +49,6 @@ class ContextCandidates(msgspec.Struct, frozen=True, kw_only=True):
     """Messages that may be unrelated, best first, in groups that are shown whole or not at all. They get only what all else leaves, ..."""
     guess_tokens: int = 0
     """... and only until all memories together have so many tokens."""
-    shared_guess_tokens: int = 0
-    """The same limit for the lines of shared memories, which do not count towards the other."""
     long_answers: Sequence[Sequence[SearchHit]] = ()
     """Such groups around an answer without a limit of length. They may displace memories that fit less well, ..."""
     long_answer_tokens: int = 0

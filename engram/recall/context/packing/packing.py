@@ -118,6 +118,8 @@ class PackedContext(msgspec.Struct, frozen=True, kw_only=True):
     """Of each list section, the memories and the conversation, each with the blank line after it; they add up to `tokens`."""
     omitted: list[OmittedPiece]
     """Every candidate that is not included, once; except for hits of the reserve, and guesses."""
+    whole_memory: Collection[MessageKey] = ()
+    """Those of `memories` that a prompt has because all of their memory fits."""
 
     @property
     def incomplete_ordinals(self) -> set[int]:

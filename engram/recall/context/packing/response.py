@@ -21,7 +21,13 @@ from engram.recall.context.layout.sections import ListSection, SectionName
 from engram.recall.context.layout.token_costs import TokenCosts
 from engram.recall.context.packing.candidates import ContextCandidates, passes_similarity_threshold
 from engram.recall.context.packing.chat_messages import Turn, build_anthropic_messages, build_openai_messages
-from engram.recall.context.packing.packing import REASONS_BY_RULE, OmissionReason, PackedContext, render_memories
+from engram.recall.context.packing.packing import (
+    REASONS_BY_RULE,
+    OmissionReason,
+    OmittedPiece,
+    PackedContext,
+    render_memories,
+)
 from engram.recall.context.short_term import ShortTermStore
 from engram.recall.ranking.candidates import RecallReason
 from engram.recall.ranking.explanation import HitExplained, ScopeExplained
@@ -102,13 +108,14 @@ class CandidateExplained(Struct, frozen=True, kw_only=True):
     search: Annotated[HitExplained | None, Meta(description="the reasons for its rank in the search")]
     rules: Annotated[list[str], Meta(description="the rules that withheld it, or changed its text")] = []
     name: Annotated[str, Meta(description="its speaker, if it has a name")] | None = None
+    shared_by: Annotated[str, Meta(description="the user of `shared` whose memory it is from")] | None = None
 
 
 class ContextExplained(Struct, frozen=True, kw_only=True):
     """How a context came about."""
 
     query: Annotated[str, Meta(description="the query that memories are searched by; null: there is none")] | None
-    candidates: Annotated[list[CandidateExplained], Meta(description="best first")]
+    candidates: Annotated[list[CandidateExplained], Meta(description="best first; those of shared memories come last")]
     search: Annotated[
         ScopeExplained | None,
         Meta(description="what was searched; null if there was no query, or no room for memories"),
@@ -125,6 +132,10 @@ class ContextExplained(Struct, frozen=True, kw_only=True):
             description="where the `conversation` and the `facts` were read: in Redis, or in the node's primary store"
         ),
     ] = {}
+    shared_without_memory: Annotated[
+        Sequence[str],
+        Meta(description="the names in `shared` that have nothing for this prompt to read: perhaps misspelt"),
+    ] = ()
 
 
 def explain_candidates(
@@ -147,6 +158,7 @@ def explain_candidates(
             session_id=hit.session.session_id,
             role=hit.message.role,
             name=hit.message.name,
+            shared_by=hit.message.shared_by,
             timestamp=format_timestamp(hit.message.when_ms),
             index=hit.message.log_index,
             excerpt=hit.message.text[:EXCERPT_CHARACTERS],
@@ -236,6 +248,7 @@ class LeftOut(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     index: Annotated[int, Meta(description="with `explain`: log index that it is known from")] | None = None
     excerpt: Annotated[str, Meta(description="with `explain`: its first 300 characters")] | None = None
     name: Annotated[str, Meta(description="with `explain`, of a message: the speaker")] | None = None
+    shared_by: Annotated[str, Meta(description="the user of `shared` whose memory it is from")] | None = None
 
 
 class LookUpView(msgspec.Struct, frozen=True, kw_only=True):
@@ -349,8 +362,15 @@ def _build_response_sections(packed: PackedContext, session_id: str) -> list[Par
             for section, tokens in zip(packed.sections, section_tokens, strict=True)
             if section.rows or section.name in required_sections
         ),
-        Part(name="memories", tokens=memories, items=list(map(build_memory_item, packed.memories))),
+        Part(name="memories", tokens=memories, items=_build_memory_items(packed)),
         Part(name="conversation", tokens=conversation, items=conversation_items),
+    ]
+
+
+def _build_memory_items(packed: PackedContext) -> list[Item]:
+    return [
+        msgspec.structs.replace(item, in_whole_memory=True) if message_key(hit.message) in packed.whole_memory else item
+        for hit, item in zip(packed.memories, map(build_memory_item, packed.memories), strict=True)
     ]
 
 
@@ -420,11 +440,17 @@ def build_memory_item(hit: SearchHit) -> Item:
 
 
 def _list_left_out(packed: PackedContext) -> list[LeftOut]:
-    id_getters = {list_section.name: list_section.get_id for list_section in packed.sections}
-    return [
-        LeftOut(id=id_getters.get(section, _message_id)(piece), section=section, tokens=piece.tokens, reason=reason)
-        for section, piece, reason in packed.omitted
-    ]
+    sections = {section.name: section for section in packed.sections}
+    return [_build_left_out(each, sections.get(each.section)) for each in packed.omitted]
 
 
-_message_id: Final = attrgetter("message_id")
+def _build_left_out(omitted: OmittedPiece, section: ListSection | None) -> LeftOut:
+    name, piece, reason = omitted
+    if section is None:
+        piece_id, owner = _get_id_and_owner(piece)
+    else:
+        piece_id, owner = section.get_id(piece), section.shared_owners.get(piece.log_index)
+    return LeftOut(id=piece_id, section=name, tokens=piece.tokens, reason=reason, shared_by=owner)
+
+
+_get_id_and_owner: Final = attrgetter("message_id", "shared_by")

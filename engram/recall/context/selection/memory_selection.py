@@ -6,14 +6,12 @@
 3. The matches (`relevance`) bring their exchange, and the user's next message, which may correct them.
 4. The best ones also bring similar later messages, which may supersede them.
 5. The guesses follow (`guess_ranking`). They are chosen independently, so that they change nothing about the others.
-   Those of shared memories have a ranking of their own.
 6. Each of them gets its `repeats`, and its partners (`exchanges`).
 """
 
 import math
 from bisect import bisect_right
 from collections.abc import Collection, Iterable, Iterator, Sequence
-from functools import partial
 from itertools import accumulate, chain, islice
 from operator import attrgetter
 from typing import Final, NamedTuple
@@ -134,10 +132,8 @@ class MemorySelector(NamedTuple):
     clear_matches_max: int = 0
     """Clear matches are selected up to this rank, if it exceeds `matches_max`."""
     shows_private: bool = False
-    guessed_users: Sequence[str] = ()
-    """The owners of the shared memories that get guesses, ..."""
-    shared_guess_tokens: int = 0
-    """... together for so many tokens."""
+    whole_users: Sequence[str] = ()
+    """The owners of the shared memories that need no guesses."""
 
     @property
     def cache_key(self) -> str:
@@ -157,7 +153,7 @@ class MemorySelector(NamedTuple):
             unrelated=list(islice(unrelated, self.unrelated_max)),
             expected=self._list_expected_keys(expected_rows, timeline),
         )
-        if self.has_guesses or self.guessed_users:
+        if self.has_guesses:
             selection = self._add_guesses(selection, candidates)
         selection = add_repeats(
             selection, candidates, self.own_sessions, self.max_tokens, self.guess_tokens or self.max_tokens
@@ -168,15 +164,17 @@ class MemorySelector(NamedTuple):
     def _add_guesses(self, selection: Selection[SelectedRow], candidates: RankedCandidates) -> Selection[SelectedRow]:
         timeline = candidates.timeline
         is_eligible = mark_eligible_rows(candidates, self.own_sessions)
-        is_own = is_eligible & ~timeline.is_shared & self.has_guesses
-        is_shared = is_eligible & timeline.user_mask(self.guessed_users)
-        may_be_whole = (is_own | is_shared) & ~timeline.frame.is_action
+        may_guess = is_eligible & ~timeline.user_mask(self.whole_users)
+        may_be_whole = may_guess & ~timeline.frame.is_action
         if self.question.period and not self.question.looks_ahead:
             may_be_whole &= timeline.period_mask(self.question.period)
-        rank = partial(
-            rank_guesses, candidates, looks_ahead=self.question.looks_ahead, shows_private=self.shows_private
+        guesses = rank_guesses(
+            candidates,
+            may_guess,
+            self.guess_tokens,
+            looks_ahead=self.question.looks_ahead,
+            shows_private=self.shows_private,
         )
-        guesses = [*rank(is_own, self.guess_tokens), *rank(is_shared, self.shared_guess_tokens)]
         best = next((each for each in selection.matches if each.reason == "match" and may_be_whole[each.row]), None)
         revision = select_revision(best, timeline, may_be_whole) if best and self.guess_tokens else []
         return selection._replace(
@@ -290,9 +288,10 @@ class MemorySelector(NamedTuple):
         timeline, question, ranked = candidates.timeline, self.question, candidates.ranked
         is_foreign = timeline.other_users_mask(self.own_sessions)
         if question.is_only_about_period or question.may_resume:
-            # Without a subject, they could only match by their date, or by being as vague. A team's days count, too.
-            is_dropped = is_foreign if question.may_resume else is_foreign & ~timeline.is_shared
-            ranked = [each for each in ranked if not is_dropped[each.row]]
+            # Without a subject, strangers could only match by their date, or by being as vague.
+            ranked = [each for each in ranked if timeline.is_shared[each.row] or not is_foreign[each.row]]
+        if question.may_resume:  # "Carry on" means the member's own chat, but "When do we launch?" has a subject
+            ranked = [each for each in ranked if not is_foreign[each.row] or each.fit >= CONFIDENT_FIT]
         lowered = [replace(each, fit=each.fit - PERSONAL_DISCOUNT) if is_foreign[each.row] else each for each in ranked]
         return sorted(lowered, key=attrgetter("fit"), reverse=True)
 

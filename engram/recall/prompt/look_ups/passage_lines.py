@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator, Sequence
 from datetime import UTC, date
+from itertools import chain, zip_longest
 from typing import Final, NamedTuple
 
 from msgspec.structs import replace
@@ -106,17 +107,20 @@ def _is_dated(chosen: ChosenPassage) -> bool:
 
 
 def _list_referenced(scope: FileScope, reference: str) -> list[OwnedPassage]:
-    """Return a file from the passage before the one that is meant. A user and an agent may each have one of that name."""
+    """Return a file from the passage before the one that is meant. Several owners may have one of that name: they take turns."""
     name, _, number = reference.rpartition("#")
     starts = {_fold_name(reference): 0}
     if number.isdecimal():
         starts[_fold_name(name)] = int(number)
-    return [
-        OwnedPassage(session, passage)
+    files = [
+        [
+            OwnedPassage(session, each)
+            for each in (passages[start], *passages[max(start - 1, 0) : start], *passages[start + 1 :])
+        ]
         for session, passages in _iter_files(scope)
         if (start := starts.get(_fold_name(passages[0].file), len(passages))) < len(passages)
-        for passage in (passages[start], *passages[max(start - 1, 0) : start], *passages[start + 1 :])
     ]
+    return list(filter(None, chain(*zip_longest(*files))))
 
 
 def _fold_name(name: str) -> str:

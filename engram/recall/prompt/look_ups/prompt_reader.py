@@ -101,9 +101,14 @@ class _ToolPromptReader:
         self._cache = steps.loader.reads.open_result_cache()
         self._max_tokens = request.max_tokens
         self._definition = define_tool(prompt.format, has_shared=bool(request.shared))
-        self._definition_tokens = steps.tokens.count(msgspec.json.encode(self._definition).decode())
-        self._reserve = min(int(request.max_tokens * RESERVE_SHARE), RESERVE_TOKENS_MAX)
-        self._request = request._replace(max_tokens=request.max_tokens - self._reserve - self._definition_tokens)
+        self._definition_tokens = self._count_definition(self._definition)
+        set_aside = min(int(request.max_tokens * RESERVE_SHARE), RESERVE_TOKENS_MAX)
+        set_aside += self._count_definition(define_tool(prompt.format))
+        self._reserve = set_aside - self._definition_tokens  # the words on shared memories must not cost a fact
+        self._request = request._replace(max_tokens=request.max_tokens - set_aside)
+
+    def _count_definition(self, definition: Message) -> int:
+        return self._tokens.count(msgspec.json.encode(definition).decode())
 
     async def read(self) -> Context:
         dialect = self._prompt.format
@@ -219,6 +224,8 @@ class _ToolPromptReader:
     def _build_key(self, draft: PromptDraft, request: ContextRequest, log_index: int) -> Hashable:
         """The cache does not count its keys, so they have only a hash of the options: `system` can be long."""
         sources = draft.recalled.inputs.sources
+        if draft.shared is not None:
+            sources = sources.add_shared(draft.shared.inputs.sources.shared)
         options = hash(request._replace(explain=False, max_tokens=self._max_tokens))
         # A frontend sees an erasure in the store before it is told to clear its caches.
         versions = [(row.session_key, row.deletions) for row in sources.scope if row.session_key <= log_index]

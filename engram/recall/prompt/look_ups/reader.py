@@ -87,10 +87,12 @@ async def read_result(look_up: LookUp, source: LookUpSource, shown: Shown, token
 async def _load_inputs(source: LookUpSource, shown: Shown) -> ContextInputs:
     """Return those of the prompt as of the call, and without its question, so that admission releases nothing."""
     prompted = source.recalled.inputs
+    loader = source.steps.loader
+    shared = await loader.load_shared(prompted.request, prompted.sources)
     if source.call is None:
-        return prompted
+        return prompted._replace(sources=prompted.sources.add_shared(shared))
     request = prompted.request._replace(time_zone=prompted.sources.time_zone, without=NO_EXCLUSIONS)
-    sources = await source.steps.loader.load(request)
+    sources = (await loader.load(request)).add_shared(shared)
     recent = [message for message in prompted.sources.recent if message_key(message) in shown.whole]
     sources = sources._replace(opening=prompted.sources.opening, recent=recent, task=())
     return prompted._replace(request=request, sources=sources, question=None)

@@ -109,7 +109,9 @@ class SearchSelector:
             return frame.by_assistant | frame.has_call
         if speaker == "tool":
             return frame.has_call | ~(timeline.by_user | frame.by_assistant)
-        return timeline.speaker_mask(identify_speaker(speaker, "", "user"))
+        name = identify_speaker(speaker, "", "user")
+        by_name = timeline.speaker_mask(name) & ~timeline.is_hidden
+        return by_name if by_name.any() else timeline.first_name_mask(name)
 
     def _mark_filtered(self, timeline: Timeline) -> Booleans:
         look_up = self.look_up

@@ -82,7 +82,10 @@ async def _recall_earlier(
     past, past_sources = rewound or (steps, sources)
     past_request = request._replace(now_ms=_choose_earlier_time(own.inputs.now_ms, question.message, asked))
     until_then = sources._replace(recent=sources.recent[: followed.position + 1], task=(), thread=())
-    inputs = past.build_inputs(past_request, until_then)._replace(whole=own.inputs.whole)
+    inputs = past.build_inputs(past_request, until_then)
+    if sources.shared:
+        inputs = inputs.switch_to_shared(sources.shared)
+    inputs = inputs._replace(whole=own.inputs.whole)
     result = await past.search(inputs._replace(sources=past_sources, matches_only=not followed.is_likely), own.notes)
     result = result._replace(standing=own.result.standing)  # later pleas and secrets count
     inputs = inputs._replace(request=request, sources=sources, now_ms=own.inputs.now_ms)
@@ -123,7 +126,7 @@ async def _rewind(turns: ChatTurnReader, own: Recalled, log_index: int) -> tuple
     scope = await past.reads.rewind_sessions(sources.scope)
     new_count = sum([row.next_ordinal for row in sources.scope]) - sum([row.next_ordinal for row in scope])
     shown = {each.ordinal for each in sources.recent if each.log_index > log_index and each.ordinal >= 0}
-    if new_count != len(shown):
+    if new_count != (0 if sources.shared else len(shown)):
         return None
     recent = [each for each in sources.recent if each.log_index <= log_index]
     task = [each for each in sources.task if each.log_index <= log_index]

@@ -1,10 +1,12 @@
 """Packs what a prompt recalls: its one or two blocks, and the time of day where that matters. Pure."""
 
+from collections.abc import Sequence
 from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
 from engram.inference.tokens import TokenCounter
+from engram.projections.primary.rows import MessageRow
 from engram.recall.context.layout.memory_block import MemoryBlock
 from engram.recall.context.layout.render import SECTION_JOINER, has_hour
 from engram.recall.context.packing.candidates import ContextCandidates
@@ -15,6 +17,7 @@ from engram.recall.prompt.chat.turns import PROMPT_DELAY_MS_MAX
 from engram.recall.prompt.memory.first_block import FirstBlock
 from engram.recall.prompt.memory.ranked_block import pack_ranked
 from engram.recall.prompt.memory.second_block import join_blocks, list_shown, subtract_lists
+from engram.recall.prompt.memory.shared_block import SharedBlockPacker
 from engram.recall.prompt.memory.time_note import find_messages_before_pauses, format_time_note
 
 TIME_SHARE_MAX: Final = 1 / 4
@@ -44,6 +47,7 @@ class MemoryPacker(NamedTuple):
     request: ContextRequest
     tokens: TokenCounter
     first: FirstBlock | None = None
+    shared: ContextCandidates | None = None
 
     def pack(self, window: PackedContext, budget: int) -> PackedMemory:
         """Return the memory beside a window, in at most `budget` tokens."""
@@ -55,7 +59,7 @@ class MemoryPacker(NamedTuple):
         earlier = find_messages_before_pauses(window.conversation, hours_from_ms)
         note = format_time_note(now_ms, earlier, candidates.time_zone)
         tokens = self.tokens.count(note + SECTION_JOINER)
-        first_tokens = 0 if self.first is None else self.first.block.tokens + PLACEHOLDER_TOKENS
+        first_tokens = 0 if self.first is None else self.first.tokens + PLACEHOLDER_TOKENS
         if self._is_start_enough(now_ms) or tokens > min(budget * TIME_SHARE_MAX, budget - first_tokens):
             return self._pack_blocks(window, budget)
         packed = self._pack_blocks(window, budget - tokens)
@@ -74,13 +78,20 @@ class MemoryPacker(NamedTuple):
         return start_ms is not None and now_ms - start_ms <= EPISODE_GAP_MS
 
     def _pack_blocks(self, window: PackedContext, budget: int) -> PackedMemory:
-        candidates, request, tokens, first = self
+        first = self.first
+        parts = [self.candidates] if self.shared is None else [self.candidates, self.shared]
         if first is None:
-            return PackedMemory(pack_ranked(candidates, window.conversation, request, budget, tokens))
-        rest = subtract_lists(candidates, first)
-        shown = [*window.conversation, *list_shown(candidates, first)]
-        second = pack_ranked(rest, shown, request, budget - first.block.tokens, tokens)
-        return PackedMemory(join_blocks(first, second, candidates, tokens), first.block)
+            return PackedMemory(self._pack_ranked(parts, window.conversation, budget))
+        rest = [subtract_lists(each, first) for each in parts]
+        second = self._pack_ranked(rest, [*window.conversation, *list_shown(parts, first)], budget - first.tokens)
+        return PackedMemory(join_blocks(first, second, parts, self.tokens), first.block)
+
+    def _pack_ranked(
+        self, parts: Sequence[ContextCandidates], shown: Sequence[MessageRow], budget: int
+    ) -> PackedContext:
+        if self.shared is None:
+            return pack_ranked(parts[0], shown, self.request, budget, self.tokens)
+        return SharedBlockPacker(parts[0], parts[1], shown, self.request, self.tokens).pack(budget)
 
 
 def _choose_note_time(window: PackedContext, now_ms: int) -> int:

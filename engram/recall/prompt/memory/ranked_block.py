@@ -11,9 +11,13 @@ from engram.recall.context.message_recall import can_be_looked_up
 from engram.recall.context.packing.candidates import ContextCandidates
 from engram.recall.context.packing.packing import PackedContext, pack_context
 from engram.recall.context.request import ContextRequest
+from engram.recall.prompt.memory.stock import BLOCK_FRAME_TOKENS
 
 SHORT_BLOCK_TOKENS: Final = 2_000
-"""For all messages of a short block. Shared memories add the room of their guesses."""
+"""For all of the user's messages in a short block."""
+
+SHARED_MESSAGE_TOKENS: Final = 2_000
+"""The ceiling for the messages of shared memories, unless `recall` is `full`. A short block has half of it."""
 
 
 def pack_ranked(
@@ -26,7 +30,23 @@ def pack_ranked(
     """Return a block of at most `budget` tokens, which repeats nothing that is `shown`."""
     if request.has_short_block and all(map(can_be_looked_up, candidates.hits)):
         list_tokens = pack_lists(candidates, shown, request.max_tokens, budget, tokens).tokens
-        budget = min(list_tokens + SHORT_BLOCK_TOKENS + candidates.shared_guess_tokens, budget)
+        budget = min(list_tokens + SHORT_BLOCK_TOKENS, budget)
+    return _pack(candidates, shown, request.max_tokens, budget, tokens)
+
+
+def pack_shared(
+    candidates: ContextCandidates,
+    shown: Sequence[MessageRow],
+    request: ContextRequest,
+    budget: int,
+    tokens: TokenCounter,
+) -> PackedContext:
+    """Return the same of shared memories, whose matches have a ceiling, too."""
+    if request.recall != "full":
+        has_lists = any(section.rows for section in candidates.sections)
+        list_tokens = pack_lists(candidates, shown, request.max_tokens, budget, tokens).tokens if has_lists else 0
+        message_tokens = SHARED_MESSAGE_TOKENS // 2 if request.has_short_block else SHARED_MESSAGE_TOKENS
+        budget = min(max(list_tokens, BLOCK_FRAME_TOKENS) + message_tokens, budget)
     return _pack(candidates, shown, request.max_tokens, budget, tokens)
 
 

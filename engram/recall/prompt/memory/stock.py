@@ -46,6 +46,5 @@ def _estimate_lists(sources: ContextSources) -> int:
     facts = {fact.text: fact for fact in chain(sources.facts, *sources.user_facts.values())}
     fact_tokens = sum([fact.tokens + FACT_OVERHEAD_TOKENS for fact in facts.values()])
     record_count = sum([row.record_count for row in sources.scope if row.may_have_notes])
-    homes = [sources.home, *(memory.home for memory in sources.shared.values())]
-    record_count += sum([home.record_count for home in homes if home is not None])
+    record_count += 0 if sources.home is None else sources.home.record_count
     return fact_tokens + min(record_count * RECORD_TOKENS, KNOWLEDGE_TOKENS_MAX + PROFILE_TOKENS_MAX)

@@ -4,7 +4,8 @@ Its messages are guesses, and pass admission as such in every turn. Small shared
 """
 
 import sys
-from collections.abc import Collection, Iterable, Mapping
+from collections import Counter
+from collections.abc import Collection, Mapping
 from functools import partial
 from itertools import accumulate
 from typing import Final
@@ -14,62 +15,65 @@ from msgspec.structs import replace
 
 from engram.projections.primary.rows import SessionRow
 from engram.projections.primary.speaker_role import has_user_text
-from engram.recall.context.inputs import ContextInputs, SharedMemory, WholeMemories
+from engram.recall.context.inputs import ContextInputs, WholeMemories
 from engram.recall.context.message_recall import build_search_request
 from engram.recall.context.selection.exchanges import select_partners
 from engram.recall.context.selection.guess_ranking import SPEAKER_TOKENS, add_neighbours, mark_guessable_rows
 from engram.recall.context.selection.query import ContextQuery
-from engram.recall.context.steps import ContextSteps, Recalled, choose_profile
+from engram.recall.context.steps import EMPTY_SEARCH_RESULT, ContextSteps, Recalled, choose_profile
 from engram.recall.prompt.budget import Stock
 from engram.recall.ranking.candidates import SelectedRow, Selection
+from engram.recall.ranking.scope_rows import Booleans
 from engram.recall.ranking.timeline import Timeline
 
 UNLIMITED: Final = sys.maxsize
 
+SHARED_LINE_TOKENS: Final = 8
+"""About the prefix of a shared message, with its speaker and its owner."""
 
-def list_whole_choices(inputs: ContextInputs, room: int) -> list[WholeMemories]:
-    """Return which memories may fit together, the best choice first: the user's own gives way to no other."""
-    shared = inputs.sources.shared
-    if not shared:
-        return [WholeMemories(has_own=True)]
+
+async def recall_whole_memory(steps: ContextSteps, inputs: ContextInputs, stock: Stock, room: int) -> Recalled | None:
+    """Return the user's lists, and all their messages outside the conversation; None if they cannot fit, or may not be guessed."""
     room = min(room, inputs.request.whole_memory_tokens)
-    beside_own = _take_smallest(shared, room - _estimate_tokens(_list_other_chats(inputs)))
-    choices = [WholeMemories(has_own=True, shared=beside_own), WholeMemories(has_own=True)]
-    if alone := _take_smallest(shared, room):
-        choices.append(WholeMemories(shared=alone))
-    return list(dict.fromkeys(choices))
-
-
-async def recall_whole_memory(
-    steps: ContextSteps, inputs: ContextInputs, whole: WholeMemories, stock: Stock, room: int
-) -> Recalled | None:
-    """Return the lists, and all messages of these memories outside the conversation; None if they cannot fit, or may not be guessed."""
-    room, sources = min(room, inputs.request.whole_memory_tokens), inputs.sources
-    own_count = sum([row.message_count for row in _list_other_chats(inputs)]) if whole.has_own else 0
-    if stock.messages and (_is_small_talk(inputs) or own_count * SPEAKER_TOKENS >= room):
+    count = sum([row.message_count for row in _list_other_chats(inputs)])
+    if stock.messages and (_is_small_talk(inputs) or count * SPEAKER_TOKENS >= room):
         return None
     inputs = _drop_question(inputs)
     notes = await steps.read_notes(inputs)
     search = build_search_request(inputs, None, choose_profile(inputs.request, notes).wish_keys)
-    lister = partial(_list_all, own_sessions=sources.own_session_keys if whole.has_own else (), room=room)
-    ranked_users = sources.shared.keys() - whole.shared
-    scope = [row for row in sources.scope if row.user_id not in ranked_users] if ranked_users else sources.scope
-    result = await steps.searcher.search(scope, search._replace(lister=lister))
+    lister = partial(_list_own, own_sessions=inputs.sources.own_session_keys, room=room)
+    result = await steps.searcher.search(inputs.sources.scope, search._replace(lister=lister))
     text_tokens = sum([hit.message.tokens for hit in result.selection.guesses if hit.anchor is None])
     if stock.messages and not 0 < text_tokens <= room:
         return None
-    return await steps.recall(inputs, result)
+    return await steps.recall(inputs._replace(whole=WholeMemories(has_own=True)), result)
 
 
-def _take_smallest(memories: Mapping[str, SharedMemory], room: int) -> tuple[str, ...]:
-    sizes = {user_id: _estimate_tokens(memory.sessions) for user_id, memory in memories.items()}
+async def recall_whole_shared(steps: ContextSteps, inputs: ContextInputs, room: int) -> Recalled:
+    """Return the lists of shared memories, and all messages of the smallest, as far as they may fit together."""
+    room = 0 if _is_small_talk(inputs) else min(room, inputs.request.whole_memory_tokens)
+    inputs = _drop_question(inputs)
+    sources, result = inputs.sources, EMPTY_SEARCH_RESULT
+    if room > 0 and sources.scope:
+        lister = partial(_list_shared, user_ids=list(sources.shared), room=room)
+        result = await steps.searcher.search(
+            sources.scope, build_search_request(inputs, None, ())._replace(lister=lister)
+        )
+    sizes: Counter[str] = Counter()
+    for hit in result.selection.guesses:
+        if hit.anchor is None:
+            sizes[hit.session.user_id or ""] += hit.message.tokens + SHARED_LINE_TOKENS
+    whole = _take_smallest(sizes, room)
+    selection = result.selection.refill(
+        hit if hit.session.user_id in whole else None for hit in result.selection.flatten()
+    )
+    return await steps.recall(inputs._replace(whole=WholeMemories(shared=whole)), result._replace(selection=selection))
+
+
+def _take_smallest(sizes: Mapping[str, float], room: int) -> tuple[str, ...]:
     smallest = sorted(sizes, key=sizes.__getitem__)
     totals = accumulate(sizes[user_id] for user_id in smallest)
-    return tuple(user_id for user_id, total in zip(smallest, totals, strict=True) if total <= max(room, 0))
-
-
-def _estimate_tokens(sessions: Iterable[SessionRow]) -> int:
-    return sum([row.token_count + SPEAKER_TOKENS * row.message_count for row in sessions])
+    return tuple(user_id for user_id, total in zip(smallest, totals, strict=True) if total <= room)
 
 
 def _is_first_turn(inputs: ContextInputs) -> bool:
@@ -98,13 +102,27 @@ def _drop_question(inputs: ContextInputs) -> ContextInputs:
     return inputs._replace(sources=sources, question=question, guess_tokens=UNLIMITED)
 
 
-def _list_all(
+def _list_own(
     timeline: Timeline, conversation: Collection[int], own_sessions: Collection[int], room: int
 ) -> Selection[SelectedRow]:
-    """Return all rows that may be guessed, uncut; none if they surely exceed the room."""
+    """Return all rows that may be guessed; none if they surely exceed the room."""
     is_eligible = mark_guessable_rows(timeline, conversation, own_sessions)
     if timeline.count_least_tokens(is_eligible) + SPEAKER_TOKENS * is_eligible.sum() > room:
         return Selection()
+    return _list_uncut(timeline, is_eligible)
+
+
+def _list_shared(
+    timeline: Timeline, conversation: Collection[int], user_ids: Collection[str], room: int
+) -> Selection[SelectedRow]:
+    """Return the same of the smallest shared memories."""
+    is_eligible = mark_guessable_rows(timeline, conversation, ())
+    costs = (timeline.term_counts + SHARED_LINE_TOKENS) * is_eligible
+    sizes = {user_id: float(costs[timeline.user_mask([user_id])].sum()) for user_id in user_ids}
+    return _list_uncut(timeline, is_eligible & timeline.user_mask(_take_smallest(sizes, room)))
+
+
+def _list_uncut(timeline: Timeline, is_eligible: Booleans) -> Selection[SelectedRow]:
     leads = [SelectedRow(row, "guess", None, UNLIMITED) for row in np.flatnonzero(is_eligible).tolist()]
     guesses = add_neighbours(leads, timeline, is_eligible)
     selection = Selection(guesses=guesses, partners=select_partners(guesses, timeline))
