@@ -136,9 +136,9 @@ async def test_a_prompt_is_the_same_with_and_without_cached_rankings(memory: Mem
         paths += await memory.add(session_id, "Here you are.", role="assistant")
 
 
-@pytest.mark.parametrize(("thing_count", "ranking_count"), [(3, 0), (len(THINGS), 4)], ids=["whole", "large"])
+@pytest.mark.parametrize("thing_count", [3, len(THINGS)], ids=["whole", "large"])
 async def test_a_turn_ranks_once_at_most_with_its_follow_ups_and_its_retries(
-    memory: Memory, monkeypatch, thing_count: int, ranking_count: int
+    memory: Memory, monkeypatch, thing_count: int
 ) -> None:
     searches = []
     monkeypatch.setattr(search, "rank_scope", lambda *arguments: searches.append(arguments) or rank_scope(*arguments))
@@ -149,7 +149,7 @@ async def test_a_turn_ranks_once_at_most_with_its_follow_ups_and_its_retries(
     assert await memory.read_prompt() == await memory.read_prompt()
 
     assert all(BOILER in prompt for prompt in prompts)
-    assert sum(request.top_k > 0 for _, request, *_ in searches) == ranking_count
+    assert sum(request.top_k > 0 for _, request, *_ in searches) == 4
 
 
 @pytest.mark.parametrize("looks_back", [True, False])

@@ -1,6 +1,5 @@
 """`engram key`: the keys of a running node, and tokens. Standard output gets only the new key or token, for scripts."""
 
-from collections.abc import Sequence
 from datetime import timedelta
 from pathlib import Path
 from typing import TextIO
@@ -81,7 +80,8 @@ def _print_token(options: KeyOptions, out: TextIO, progress: ProgressReporter) -
     signer = parse_key(current_api_key() or "")
     if signer is None:
         raise ConfigError("a token is signed with a key (egk_...): name its file with --key-file, or set ENGRAM_KEY")
-    _check_token_restrictions(options)
+    if options.shared and options.user_id is None:
+        raise ConfigError("--shared needs --user: the member whose prompts may read that memory")
     restrictions = {
         "rights": options.rights,
         "user_id": options.user_id,
@@ -94,21 +94,6 @@ def _print_token(options: KeyOptions, out: TextIO, progress: ProgressReporter) -
     out.write(f"{sign_token(signer, msgspec.convert(claims, TokenClaims))}\n")
     out.flush()
     progress.report(f"valid until {format_time(1000 * expires_s)}, or until the key {signer.key_id} ends")
-
-
-def _check_token_restrictions(options: KeyOptions) -> None:
-    """A variable that a script has left empty must not give a token for everybody."""
-    given: dict[str, Sequence[str | None]] = {
-        "--user": [options.user_id],
-        "--agent": [options.agent_id],
-        "--prefix": [options.prefix],
-        "--shared": options.shared or [],
-    }
-    for flag, values in given.items():
-        if "" in values:
-            raise ConfigError(f"{flag} is empty; give it a value, or leave it out")
-    if options.shared and options.user_id is None:
-        raise ConfigError("--shared needs --user: the member whose prompts may read that memory")
 
 
 def _build_create_body(options: KeyOptions) -> dict[str, object]:

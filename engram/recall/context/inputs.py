@@ -183,8 +183,6 @@ class ContextInputs(NamedTuple):
     """As in the request; 0 also if the question is one that gets no guesses."""
     recall_horizon: int = 0
     """The log index that the context is of, if the recall model may rank it; else 0."""
-    uses_recall_model: bool = True
-    """Whether that ranks its messages; its files in any case."""
     matches_only: bool = False
     """As in `SearchRequest`."""
     mask_codes: bool = False

@@ -78,23 +78,15 @@ def test_commands_in_the_security_docs_work_as_documented(server: ServerProcess,
     assert '"user_id":"ann"' in output
 
 
-@pytest.mark.parametrize(
-    ("arguments", "problem"),
-    [
-        (["--shared", "apollo"], "--shared needs --user"),
-        (["--user", ""], "--user is empty"),
-        (["--user", "bob", "--prefix", ""], "--prefix is empty"),
-    ],
-)
-def test_no_token_is_signed_that_would_open_more_than_was_meant(arguments: list[str], problem: str) -> None:
+def test_no_token_is_signed_for_a_team_without_a_user() -> None:
     environ = {**os.environ, "PYTHONPATH": str(PROJECT), "ENGRAM_KEY": generate_key()[0]}
 
     done = subprocess.run(
-        [sys.executable, "-m", "engram", "key", "token", *arguments],
+        [sys.executable, "-m", "engram", "key", "token", "--shared", "apollo"],
         env=environ,
         capture_output=True,
         text=True,
         check=False,
     )
 
-    assert (done.returncode, done.stdout, problem in done.stderr) == (2, "", True)
+    assert (done.returncode, done.stdout, "--shared needs --user" in done.stderr) == (2, "", True)

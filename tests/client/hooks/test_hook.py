@@ -256,8 +256,9 @@ def test_secrets_and_private_parts_reach_no_file_and_no_query(home: Home) -> Non
     assert home.list_stored(url)[-1] == "I used [secret]."
     assert home.find_files_with("tonight")
     assert home.find_files_with(SECRET, PRIVATE) == []
-    shared = [path for path in (home.folder, *home.folder.rglob("*")) if path.stat().st_mode & 0o077]
-    assert shared == []
+    for path in (home.folder, *home.folder.rglob("*")):
+        with suppress(FileNotFoundError):  # LanceDB removes its old files
+            assert not path.stat().st_mode & 0o077, path
 
 
 def test_a_node_with_tls_and_a_key_is_used_only_with_both(home: Home) -> None:

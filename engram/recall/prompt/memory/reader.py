@@ -28,7 +28,7 @@ class WholeRecall(NamedTuple):
     covered_count: int
 
     @property
-    def needs_search(self) -> bool:
+    def is_incomplete(self) -> bool:
         """Whether a match can bring more: a secret, a tool's result, a pasted document, or a note that corrects the chat."""
         recalled = self.recalled
         lacks_messages = recalled.outside_count > self.covered_count or bool(recalled.result.sessions_left_out)
@@ -120,12 +120,11 @@ class MemoryReader(NamedTuple):
         self, inputs: ContextInputs, whole: WholeRecall | None, pleas: Sequence[PleaHit]
     ) -> Recalled:
         """`pleas` are the user's, which hold beside a team's lines, too."""
-        needs_search = whole is None or whole.needs_search
         if whole is not None:
             inputs = inputs._replace(whole=whole.recalled.inputs.whole)
-        # Where the model has all anyway, the search only tells the matches from the other lines: without the recall model.
-        recalled = await self.steps.recall(inputs._replace(uses_recall_model=needs_search), pleas=pleas)
-        if needs_search:
+        # Even where the model has all, the search tells the matches from the other lines.
+        recalled = await self.steps.recall(inputs, pleas=pleas)
+        if whole is None or whole.is_incomplete:
             recalled = await carry_memories(self.turns, self.steps, recalled)
         return recalled if whole is None else add_reports(recalled, whole.recalled)
 
