@@ -89,7 +89,7 @@ def list_own_ids(prompt: Prompt, *names: str, session_id: str | None = None) -> 
     return {item.id for item in own if session_id in {None, item.session_id}}
 
 
-@pytest.mark.parametrize("seed", SEEDS)
+@pytest.mark.parametrize("seed", sorted({*SEEDS, 40, 69, 72}))
 def test_a_team_takes_no_fact_and_no_small_memory_from_a_member(engram: Engram, seed: int) -> None:
     random = Random(seed)
     member, api = engram.user(f"member {seed}"), random.choice(FORMATS)

@@ -6,6 +6,7 @@ the replies need more than that, the window is compacted.
 
 from collections import Counter
 from collections.abc import Collection, Mapping, Sequence
+from functools import partial
 from itertools import accumulate, pairwise
 from typing import NamedTuple
 
@@ -125,19 +126,22 @@ class PromptPacker:
     def pack(self, room: TurnRoom, memory: MemoryPacker, displaced_tokens: int) -> PackedPrompt:
         """Return the prompt of a turn that fits. Its steps had a first block until the replies cost `displaced_tokens`."""
         least = max(self._reservation.least, 0 if memory.first is None else memory.first.needed_tokens)
-        shared_tokens = 0 if memory.shared is None else measure_shared_room(self._max_tokens)
-        budget = max(room.first_tokens, least, min(least + shared_tokens, room.whole_tokens))
-        packed = memory.pack(room.window, budget)
+        budget = max(room.first_tokens, least)
+        total = budget
+        if memory.shared is not None:  # in a chat without tools, they may take the room of replies
+            total = max(budget, min(least + measure_shared_room(self._max_tokens), room.whole_tokens))
+        packed = memory._replace(extra_tokens=total - budget).pack(room.window, budget)
         if room.replies is None:
             return PackedPrompt(room.window, packed)
         totals = _total_by_step(room.replies.recent, room.reply_costs)
-        tokens, since_tokens = shrink_guesses(packed.context.tokens, least, room.unused_tokens, totals)
-        if since_tokens and memory.shared is not None:  # a team must not make the user's own lines give way sooner
-            alone_tokens = memory._replace(shared=None).pack(room.window, budget).context.tokens
-            alone = shrink_guesses(alone_tokens, least, room.unused_tokens, totals)
-            tokens, since_tokens = max(tokens, alone.tokens), max(since_tokens, alone.since_tokens)
+        shrink = partial(shrink_guesses, least=least, unused_tokens=room.unused_tokens, reply_totals=totals)
+        total, since_tokens = own = shrink(packed.context.tokens)
         if since_tokens:
-            packed = memory.pack(room.window, tokens)
+            if memory.shared is not None:  # a team must not make the user's own lines give way sooner
+                own = shrink(memory._replace(shared=None).pack(room.window, budget).context.tokens)
+            budget = own.tokens if own.since_tokens else budget
+            packed = memory._replace(extra_tokens=total - budget).pack(room.window, budget)
+            since_tokens = max(since_tokens, own.since_tokens)
         replies = self._drop_stale_thinking(room.replies, room.reply_costs, max(since_tokens, displaced_tokens))
         return PackedPrompt(self._windows.extend(room.window, replies), packed)
 

@@ -48,6 +48,8 @@ class MemoryPacker(NamedTuple):
     tokens: TokenCounter
     first: FirstBlock | None = None
     shared: ContextCandidates | None = None
+    extra_tokens: int = 0
+    """What shared memories may add to the budget. If it is negative, they leave that much of it free."""
 
     def pack(self, window: PackedContext, budget: int) -> PackedMemory:
         """Return the memory beside a window, in at most `budget` tokens."""
@@ -91,7 +93,7 @@ class MemoryPacker(NamedTuple):
     ) -> PackedContext:
         if self.shared is None:
             return pack_ranked(parts[0], shown, self.request, budget, self.tokens)
-        return SharedBlockPacker(parts[0], parts[1], shown, self.request, self.tokens).pack(budget)
+        return SharedBlockPacker(parts[0], parts[1], shown, self.request, self.tokens).pack(budget, self.extra_tokens)
 
 
 def _choose_note_time(window: PackedContext, now_ms: int) -> int:

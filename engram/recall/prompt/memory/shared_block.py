@@ -13,10 +13,10 @@ from msgspec.structs import replace
 from engram.inference.tokens import TokenCounter
 from engram.projections.primary.rows import MessageRow, message_key
 from engram.recall.context.layout.sections import ListSection
-from engram.recall.context.packing.budget_fill import estimate_lines
 from engram.recall.context.packing.candidates import ContextCandidates
 from engram.recall.context.packing.packing import PackedContext
 from engram.recall.context.request import ContextRequest
+from engram.recall.context.selection.guess_ranking import SPEAKER_TOKENS
 from engram.recall.prompt.budget import measure_shared_room
 from engram.recall.prompt.memory.ranked_block import pack_ranked, pack_shared
 from engram.recall.prompt.memory.second_block import list_whole_wishes, merge_blocks
@@ -33,11 +33,16 @@ class SharedBlockPacker(NamedTuple):
     request: ContextRequest
     tokens: TokenCounter
 
-    def pack(self, budget: int) -> PackedContext:
-        """Return the block with the lines of both, in at most `budget` tokens."""
-        alone = pack_ranked(self.own, self.shown, self.request, budget, self.tokens)
+    def pack(self, own_budget: int, extra_tokens: int) -> PackedContext:
+        """Return the block with the lines of both, which may have `extra_tokens` more than the user's own, or fewer."""
+        alone = pack_ranked(self.own, self.shown, self.request, own_budget, self.tokens)
+        budget = own_budget + extra_tokens
+        if budget < alone.tokens:
+            return merge_blocks(
+                alone, pack_shared(self.shared, self.shown, self.request, 0, self.tokens), self.own, self.tokens
+            )
         kept = self._list_kept_messages(alone)
-        spare_tokens = max(alone.section_tokens[-2] - estimate_lines(hit.message for hit in kept), 0) // 2
+        spare_tokens = (_count_lines(alone.memories) - _count_lines(kept)) // 2
         merged = self._add_shared(alone, max(min(alone.tokens + self._share, budget + spare_tokens), budget))
         if merged.tokens <= budget:
             return merged
@@ -75,6 +80,10 @@ class SharedBlockPacker(NamedTuple):
             if merged.tokens <= budget or not shared.tokens:
                 return merged
             room = shared.tokens - (merged.tokens - budget)
+
+
+def _count_lines(hits: Sequence[SearchHit]) -> int:
+    return sum([hit.message.tokens + SPEAKER_TOKENS for hit in hits])
 
 
 def _put_first(
