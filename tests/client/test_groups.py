@@ -284,6 +284,7 @@ def test_a_reply_whose_parent_is_erased_belongs_to_its_exchange(engram: Engram, 
     channel.forget("bob")
 
     assert "Cleo is away" not in ask_as_member(engram, team, "Who is away?")
+    assert engram.user(f"member-{team.user_id}").look_up(exact="Cleo", shared=[team.user_id]).message_count == 0
 
 
 def test_the_old_private_turn_of_a_default_session_leaves_without_a_colleagues_words(team: User) -> None:

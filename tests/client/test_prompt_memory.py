@@ -48,6 +48,15 @@ def test_follow_ups_in_a_row_keep_the_memory_of_their_request(user: User, recall
     assert all(BOILER in str(prompt) for prompt in prompts[:2])
 
 
+def test_beside_a_whole_memory_a_follow_up_keeps_what_only_a_match_brings(user: User) -> None:
+    add_history(user, THINGS[:3])
+    user.session(f"{user.user_id} documents").add(BOILER, role="tool")
+
+    prompts = [ask(user, text) for text in ("What is a comet?", "When was my boiler serviced?", FOLLOW_UPS[0])]
+
+    assert [BOILER in str(prompt) for prompt in prompts] == [False, True, True]
+
+
 def test_a_follow_up_gets_no_more_memories_than_the_caller_allows(user: User) -> None:
     tell(user, BOILER)
     tell(user, "My boiler was also serviced last winter.")

@@ -245,7 +245,7 @@ MUTANTS = (
     ),
     Mutant(
         "prompt-whole-memory-never-searched",
-        "a secret that is asked for stays masked beside a whole memory",
+        "beside a whole memory, a follow-up loses the document that its request has found",
         "engram/recall/prompt/memory/reader.py",
         "recalled.outside_count > self.covered_count",
         "False",
@@ -253,11 +253,11 @@ MUTANTS = (
     ),
     Mutant(
         "shared-facts-first",
-        "a team's facts come before the member's",
-        "engram/recall/prompt/memory/second_block.py",
-        "_get_lines(own).join(_get_lines(shared))",
-        "_get_lines(shared).join(_get_lines(own))",
-        ("tests/client/test_shared_memory.py",),
+        "a team's lines take the room of a member's fact",
+        "engram/recall/prompt/memory/shared_block.py",
+        "by_priority=rows[each.name], token_budget=lambda tokens: tokens",
+        "by_priority=rows[each.name][1:]",
+        ("tests/property/test_team_promises.py",),
     ),
     Mutant(
         "shared-files-though-off",
