@@ -130,7 +130,12 @@ function renderDiff(items, getSide, description) {
         item.role ? [userText(item.name ?? item.role), ": "] : item.file && [renderPlace(item), ": "],
         userText(item.excerpt, "text"),
       ),
-      h("small", { title: formatDateTime(item.timestamp) }, isGuess(item) ? "a guess, " : "", formatDate(item.timestamp)),
+      h(
+        "small",
+        { title: formatDateTime(item.timestamp) },
+        isGuess(item) ? "a guess, " : "",
+        formatDate(item.timestamp),
+      ),
     );
   };
   const same = items.filter((item) => getSide(item) === "both");
