@@ -102,7 +102,7 @@ class InMemorySessionStore(PrimaryStore):
         assert session is self.row
         return self._rows[-limit:]
 
-    async def latest_utc_offset(self, *_: object, **__: object) -> int | None:  # type: ignore[mutable-override]
+    async def latest_utc_offset(self, *_: object, **__: object) -> None:  # type: ignore[mutable-override]
         return None
 
     async def run_query(self, query: Callable[..., Any], *, is_small: bool = False) -> Any:  # noqa: ARG002

@@ -1,5 +1,6 @@
 """Local times of a user. Under daylight saving a zone's offset depends on the moment, so none is passed around."""
 
+from dataclasses import dataclass
 from datetime import UTC, date, datetime, time, timedelta, timezone, tzinfo
 from functools import cache
 from typing import Final
@@ -8,11 +9,36 @@ from zoneinfo import ZoneInfo, available_timezones
 from engram.errors import InvalidError
 from engram.util.clock import DAY_MS, EPOCH
 
+MINUTE_MS: Final = 60_000
+
 _MILLISECOND: Final = timedelta(milliseconds=1)
 
 _FIRST_MS: Final = (datetime(1, 1, 3, tzinfo=UTC) - EPOCH) // _MILLISECOND
 _LAST_MS: Final = (datetime(9999, 12, 29, tzinfo=UTC) - EPOCH) // _MILLISECOND
 """Beyond these, `datetime` may not hold the local time."""
+
+
+@dataclass(frozen=True)
+class OverridingZone(tzinfo):
+    """A zone by which even those messages are dated that have an offset of their own."""
+
+    zone: tzinfo
+
+    def utcoffset(self, dt: datetime | None) -> timedelta | None:
+        """Return that of the zone."""
+        return self.zone.utcoffset(dt)
+
+    def dst(self, dt: datetime | None) -> timedelta | None:
+        """Return that of the zone."""
+        return self.zone.dst(dt)
+
+    def tzname(self, dt: datetime | None) -> str | None:
+        """Return that of the zone."""
+        return self.zone.tzname(dt)
+
+    def fromutc(self, dt: datetime) -> datetime:
+        """Return what the zone's clocks show."""
+        return self.zone.fromutc(dt.replace(tzinfo=self.zone))
 
 
 @cache

@@ -13,8 +13,9 @@ from engram.projections.primary.rows import RecallDelta, VectorRow
 from engram.recall.index.session import SessionIndex
 from engram.recall.ranking.explanation import explain_hits
 from engram.recall.ranking.rank import QUERY_WORDS_MAX, parse_query, score_scope
-from engram.recall.text import date_parsing, query_cues
-from engram.recall.text.date_parsing import SPANS_MAX
+from engram.recall.text import query_cues
+from engram.recall.text.times import parsing
+from engram.recall.text.times.parsing import SPANS_MAX, parse_times
 from tests.recall.conversation import DAY_MS, MINUTE_MS, START_MS, make_message
 
 EMBEDDER = BuiltinEmbedder()
@@ -140,13 +141,13 @@ def test_what_is_read_out_of_a_query_is_bounded(subtests: pytest.Subtests) -> No
 
 
 def test_cues_are_looked_for_in_the_beginning_only() -> None:
-    far = " " * max(query_cues.QUERY_CHARS_MAX, date_parsing.QUERY_CHARS_MAX)
+    far = " " * max(query_cues.QUERY_CHARS_MAX, parsing.QUERY_CHARS_MAX)
 
     assert query_cues.is_time_question("when?")
     assert not query_cues.is_time_question(f"{far}when?")
     assert not query_cues.asks_about_assistant(f"{far}what did you suggest")
     assert query_cues.find_named_speakers(f"{far}Ann", ["ann", "bob", ""]) == set()
-    assert date_parsing.parse_times(f"{far}yesterday", START_MS).spans == []
+    assert parse_times(f"{far}yesterday", START_MS).spans == []
 
 
 def test_the_first_words_of_ten_thousand_are_searched_for() -> None:

@@ -55,6 +55,7 @@ from engram_client.wire import Context, EdgeView, HitView, Item, LookUpResult, M
 EMPTY_MEMORY_TEXT: Final = "Nothing is remembered yet."
 
 LIST_HINT: Final = "Without a query, recall lists them."
+END_OF_OWN_LIST: Final = "That was the oldest that was kept here. With days, recall lists all conversations."
 
 ID_BYTES: Final = 5
 """Random bytes in a memory's id, written in hexadecimal. Few, because models have to repeat it, and a session has some thousands."""
@@ -417,17 +418,28 @@ class MemoryTools:
         messages, note = page or await self._list_own(time_range, limit, before)
         lines += messages
         if not lines:
-            return await self._explain_empty_result("older" if before else "fits")
+            return END_OF_OWN_LIST if before else await self._explain_empty_result("fits")
         return join_within_limit(lines, note)
 
     async def _list_period(self, time_range: TimeRange, limit: int, before: str | None) -> _Page | None:
-        """Return the messages of all sessions in a period. None: there is no period, or the list began on an older node."""
+        """Return the messages of all sessions in a period. None: there is no period, or the node is too old."""
         offset = _OFFSET.fullmatch(before or "+0")
-        if time_range == ALL_TIME or offset is None:
+        if time_range == ALL_TIME:
+            if before and offset:
+                raise InvalidError(
+                    f"before is {before!r}, which continues a list of days: pass its since and until, too"
+                )
             return None
-        found = await self._look_up(None, time_range, limit, int(offset[1]))
+        found = await self._look_up(None, time_range, limit, int(offset[1]) if offset else 0)
         if found is None:
             return None
+        if offset is None:
+            hint = (
+                "leave it out" if found.next_offset is None else f'after the first page, it is "+{found.next_offset}"'
+            )
+            raise InvalidError(f"before is {before!r}; with days it takes what the end of the list says: {hint}")
+        if before and not found.items:
+            return _Page([f"The list of those days has ended before {before}."], "")
         lines = [self._format_line(_record_from_item(item)) for item in found.items]
         sentences = describe_rest(found, f'repeat the call with before="+{found.next_offset}"')
         return _Page([describe_found(found), *lines] if lines else [], format_note(sentences))

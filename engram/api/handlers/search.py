@@ -36,7 +36,7 @@ from engram.recall.files.selection import FileScope
 from engram.recall.ranking.filters import Condition, needs_labels
 from engram.recall.ranking.query_vectors import QUERY_CHARS_MAX
 from engram.recall.search_types import MemoryKind, Passage, SearchHit, SearchRequest
-from engram.recall.text.date_parsing import may_mention_time
+from engram.recall.text.times.parsing import may_mention_time
 
 RECENT_MESSAGES = 20
 """Messages that are searched for the user's offset from UTC."""

@@ -1,13 +1,13 @@
 """Finds the offset from UTC that a user's messages last had."""
 
-from typing import Final
+from typing import Final, NamedTuple
 
 from engram.disk.database import Connection
 from engram.projections.primary.session_selection import SessionSelection
 from engram.projections.state_machine.state import first_slot
 
 _LATEST: Final = """
-SELECT m.utc_offset_min FROM {source} CROSS JOIN messages m ON m.slot = (
+SELECT m.occurred_at_ms, m.utc_offset_min FROM {source} CROSS JOIN messages m ON m.slot = (
   SELECT slot FROM messages INDEXED BY messages_with_offset
   WHERE session_key = s.session_key AND utc_offset_min IS NOT NULL AND role = 'user' AND +slot < :end_slot
   ORDER BY occurred_at_ms DESC, slot DESC LIMIT 1
@@ -16,8 +16,15 @@ WHERE {condition} ORDER BY m.occurred_at_ms DESC, m.slot DESC LIMIT 1
 """
 
 
-def find_latest_utc_offset(connection: Connection, horizon: int, sessions: SessionSelection) -> int | None:
-    """Return it in minutes; None if no message has one. Their own times count, so an import of old chats changes nothing."""
+class StampedTime(NamedTuple):
+    """The time of a message, and the offset that it was written with."""
+
+    at_ms: int
+    offset_min: int
+
+
+def find_latest_utc_offset(connection: Connection, horizon: int, sessions: SessionSelection) -> StampedTime | None:
+    """Return None if no message has one. Their own times count, so an import of old chats changes nothing."""
     query = _LATEST.format(source=sessions.source, condition=sessions.condition)
     row = connection.execute(query, {**sessions.values, "end_slot": first_slot(horizon + 1)}).fetchone()
-    return None if row is None else int(row[0])
+    return None if row is None else StampedTime(*row)

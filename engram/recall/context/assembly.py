@@ -13,6 +13,7 @@ from engram.recall.context.inputs import ContextInputs
 from engram.recall.context.kinds.profile import NO_PROFILE, Profile
 from engram.recall.context.layout.folding import describe_repeat_count, describe_repeats
 from engram.recall.context.layout.passage_extraction import PassageFinder
+from engram.recall.context.layout.period_notice import NamedPeriod, describe_days
 from engram.recall.context.layout.render import find_hours_start
 from engram.recall.context.layout.sections import ListSection, build_today_section, sort_for_display
 from engram.recall.context.message_recall import Recall
@@ -56,7 +57,9 @@ def admit_candidates(
         memories_max=recall.memories_max,
         has_further_matches=request.has_further_matches,
         further_match_tokens=request.further_match_tokens,
-        expected=_list_expected(selection, memories),
+        expected=_drop_unshowable(selection.expected, selection, memories),
+        period=_name_period(inputs, selection, memories),
+        is_only_about_period=inputs.question is not None and inputs.question.is_only_about_period,
         has_match_limit=(request.long_term_top_k, request.max_matches) != (None, None),
         has_hard_limit=request.long_term_top_k is not None,
         similarity_threshold=request.similarity_threshold,
@@ -73,11 +76,25 @@ def admit_candidates(
     return _add_records_of_admission(candidates, inputs, profile, admission)
 
 
-def _list_expected(selection: Selection[SearchHit], memories: Sequence[SearchHit]) -> list[MessageKey]:
+def _name_period(
+    inputs: ContextInputs, selection: Selection[SearchHit], memories: Sequence[SearchHit]
+) -> NamedPeriod | None:
+    """A memory that is shown whole has all days."""
+    shared = inputs.sources.shared
+    is_whole = len(inputs.whole.shared) == len(shared) if shared else inputs.whole.has_own
+    if inputs.question is None or selection.period is None or is_whole:
+        return None
+    days = describe_days(inputs.question.period, inputs.now_ms, inputs.sources.time_zone)
+    return NamedPeriod(days, _drop_unshowable(selection.period, selection, memories), is_shared=bool(shared))
+
+
+def _drop_unshowable(
+    keys: Sequence[MessageKey], selection: Selection[SearchHit], memories: Sequence[SearchHit]
+) -> list[MessageKey]:
     """A message that is withheld, or that says nothing, is not missing."""
     dropped = {message_key(hit.message) for hit in selection.matches}
     dropped -= {message_key(hit.message) for hit in memories}
-    return [key for key in selection.expected if key not in dropped]
+    return [key for key in keys if key not in dropped]
 
 
 def _complete_sections(
@@ -133,18 +150,18 @@ def _add_repeats(
         lead_key = message_key(lead.message)
         if lead.repeats is None or lead_key in repeats:
             continue
-        whens_ms, keys = lead.repeats
+        times_ms, keys = lead.repeats
         admitted = admission.admit_repeats(lead, (proposed[key] for key in keys if key in proposed and key != lead_key))
         hits = [hit for each in admitted for hit in cut_guess(each, finder, inputs.count_tokens)]
         if lead.reason == "guess":
-            note = describe_repeat_count(len(whens_ms))
+            note = describe_repeat_count(len(times_ms))
         else:
             texts = {message_key(hit.message): hit.message.text for hit in hits}
             first = texts.get(keys[0], "")
             last = texts.get(keys[-1], "")
-            note = describe_repeats(lead.message.text, first, last, whens_ms, candidates.time_zone)
+            note = describe_repeats(lead.message.text, first, last, times_ms)
         annotated = notes.messages.annotate(hits, candidates.time_zone, inputs.count_tokens)
-        repeats[lead_key] = Repeats(lead, annotated if len(keys) == len(whens_ms) else None, note)
+        repeats[lead_key] = Repeats(lead, annotated if len(keys) == len(times_ms) else None, note)
     return replace(candidates, repeats=repeats)
 
 

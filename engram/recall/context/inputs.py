@@ -22,6 +22,7 @@ from engram.projections.primary.note_queries import NoteOwner
 from engram.projections.primary.rows import FactRow, MessageKey, MessageRow, NoteRow, RecordRow, SessionRow, SummaryRow
 from engram.projections.primary.session_selection import SessionSelection, select_sessions
 from engram.projections.primary.speaker_role import has_user_text
+from engram.projections.primary.utc_offsets import StampedTime
 from engram.projections.primary.wide_scope import WideScope
 from engram.recall.context.conversation_reader import (
     LOOK_BACK_MESSAGES,
@@ -33,8 +34,8 @@ from engram.recall.context.recent_messages import take_since_last_pause
 from engram.recall.context.request import ContextOwner, ContextRequest, Scope
 from engram.recall.context.selection.query import TURNS_MAX, ContextQuery
 from engram.recall.context.short_term import ConversationReads, ShortTermReads
-from engram.recall.text.date_parsing import infer_utc_offset_min
 from engram.recall.text.small_talk import is_pleasantry, is_small_talk, resembles_small_talk
+from engram.recall.text.times.offsets import infer_utc_offset_min, weigh_requested_zone
 from engram.session_ids import home_session_id, is_client_session, is_home_session
 from engram.util.time_zones import make_fixed_zone
 
@@ -54,8 +55,8 @@ class ContextReads(MessageReads, ConversationReads, Protocol):
     async def latest_messages(self, session: SessionRow, limit: int) -> Sequence[MessageRow]:
         """Return the messages of `conversation`, for a session that was just read."""
 
-    async def latest_utc_offset(self, sessions: SessionSelection, /) -> int | None:
-        """Return the offset of the user's latest message that has one, in minutes."""
+    async def latest_utc_offset(self, sessions: SessionSelection, /) -> StampedTime | None:
+        """Return the time of the user's latest message that has an offset."""
 
     async def summaries(self, session_key: int, *, limit: int, descending: bool) -> Sequence[SummaryRow]:
         """Return summaries of a session in the order of the conversation, or from its end."""
@@ -254,29 +255,39 @@ class SourceLoader(NamedTuple):
             raise NotFoundError("session", session_id)
         return conversation, await read_conversation_messages(self.reads, conversation, self.short_term_count, request)
 
-    async def infer_time_zone(self, session: SessionRow, latest: Sequence[MessageRow]) -> tzinfo:
-        """Return the offset of the user's last message in a chat; without one, their latest in any chat."""
+    async def infer_time_zone(
+        self, session: SessionRow, latest: Sequence[MessageRow], requested: tzinfo | None = None
+    ) -> tzinfo:
+        """Return the `requested` zone, or else the offset of the user's last message in a chat; without one, their latest in any chat."""
         question = next(filter(has_user_text, reversed(latest)), None)
         if question is not None and question.utc_offset_min is not None:
-            return make_fixed_zone(question.utc_offset_min)
-        return await self._read_user_time_zone(session.user_id) or make_fixed_zone(infer_utc_offset_min(latest))
+            stamp: StampedTime | None = StampedTime(question.when_ms, question.utc_offset_min)
+        else:
+            stamp = await self._read_latest_stamp(session.user_id)
+        if requested is not None:
+            return weigh_requested_zone(requested, stamp)
+        return make_fixed_zone(infer_utc_offset_min(latest) if stamp is None else stamp.offset_min)
 
-    async def infer_owner_time_zone(self, user_id: str | None, sessions: Sequence[SessionRow]) -> tzinfo:
-        """Return the user's latest offset; without one, that of the session which changed last."""
-        if time_zone := await self._read_user_time_zone(user_id):
-            return time_zone
+    async def infer_owner_time_zone(
+        self, user_id: str | None, sessions: Sequence[SessionRow], requested: tzinfo | None = None
+    ) -> tzinfo:
+        """Return the `requested` zone, or else the user's latest offset; without one, that of the session which changed last."""
+        stamp = await self._read_latest_stamp(user_id)
+        if requested is not None:
+            return weigh_requested_zone(requested, stamp)
+        if stamp is not None:
+            return make_fixed_zone(stamp.offset_min)
         conversations = (row for row in sessions if is_client_session(row.session_id))
         latest = max(conversations, key=attrgetter("updated_index"), default=None)
         if latest is None:
             return UTC
         return make_fixed_zone(infer_utc_offset_min(await self.reads.latest_messages(latest, self.short_term_count)))
 
-    async def _read_user_time_zone(self, user_id: str | None) -> tzinfo | None:
+    async def _read_latest_stamp(self, user_id: str | None) -> StampedTime | None:
         visible = self.reach.intersect(SessionRestriction(user_id=user_id))
         if user_id is None or visible is None:
             return None
-        offset_min = await self.reads.latest_utc_offset(select_sessions(self.tenant, visible))
-        return None if offset_min is None else make_fixed_zone(offset_min)
+        return await self.reads.latest_utc_offset(select_sessions(self.tenant, visible))
 
     async def _load_for_session(self, session_id: str, request: ContextRequest) -> ContextSources:
         conversation, messages = await self.load_conversation(session_id, request)
@@ -290,7 +301,7 @@ class SourceLoader(NamedTuple):
             user_sessions += [row for row in scope if row.session_key != session.session_key]
         return ContextSources(
             scope=scope,
-            time_zone=request.time_zone or await self.infer_time_zone(session, conversation.messages),
+            time_zone=await self.infer_time_zone(session, conversation.messages, request.time_zone),
             home=home,
             user_sessions=user_sessions,
             own_session_keys=[
@@ -316,7 +327,7 @@ class SourceLoader(NamedTuple):
         own = () if owner.user_id is None else sessions
         return ContextSources(
             scope=request.without.narrow_scope(sessions),
-            time_zone=request.time_zone or await self.infer_owner_time_zone(owner.user_id, sessions),
+            time_zone=await self.infer_owner_time_zone(owner.user_id, sessions, request.time_zone),
             home=home,
             user_sessions=[
                 *([] if home is None else [home]),

@@ -186,7 +186,7 @@ class ContextSteps:
         question = _build_question(request, sources, now_ms)
         if request.guess_tokens and question is not None and resembles_small_talk(question.own_text):
             question = None
-        takes_guesses = request.guess_tokens and question and question.takes_guesses(in_full=request.recall == "full")
+        takes_guesses = request.guess_tokens and question and question.takes_guesses
         guess_tokens = request.guess_tokens if takes_guesses else 0
         horizon = self.log_index if request.guess_tokens else 0
         return ContextInputs(

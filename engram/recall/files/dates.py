@@ -8,8 +8,8 @@ from operator import attrgetter
 from typing import Final
 
 from engram.recall.search_types import Passage
-from engram.recall.text.date_parsing import QUERY_CHARS_MAX, TimeSpan, parse_times, parse_times_loosely
 from engram.recall.text.terms import MONTHS
+from engram.recall.text.times.parsing import QUERY_CHARS_MAX, TimeSpan, parse_times
 from engram.util.clock import DAY_MS
 
 _YEAR: Final = r"(?P<year>(?:19|20)\d\d)"
@@ -36,7 +36,7 @@ def date_passages(passages: Sequence[Passage]) -> Iterator[tuple[range, TimeSpan
 
 def find_asked_spans(question: str, local_now_ms: int) -> Sequence[TimeSpan]:
     """Return the times that a question names, in any form that a file's name may have."""
-    return parse_times_loosely(_spell_dates(question[:QUERY_CHARS_MAX]), local_now_ms).spans
+    return parse_times(_spell_dates(question[:QUERY_CHARS_MAX]), local_now_ms, is_loose=True).spans
 
 
 def names_date(question: str) -> bool:
@@ -54,7 +54,7 @@ def _is_day(span: TimeSpan) -> bool:
 
 
 def _spell_dates(text: str) -> str:
-    """Return a text with its dates in forms that `date_parsing` reads."""
+    """Return a text with its dates in forms that `parse_times` reads."""
     for pattern in _DAYS:
         text = pattern.sub(lambda match: " {year}-{month:0>2}-{day:0>2} ".format_map(match.groupdict()), text)
     return _WORD_JOINER.sub(" ", _MONTH.sub(lambda match: f" {MONTHS[int(match['month']) - 1]} {match['year']} ", text))

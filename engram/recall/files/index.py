@@ -26,7 +26,7 @@ from engram.recall.index.session import SessionIndex
 from engram.recall.index.vectors import Floats
 from engram.recall.line_rows import seal_line_index, view_as_message
 from engram.recall.search_types import ModelRows, Passage
-from engram.recall.text.date_parsing import TimeSpan
+from engram.recall.text.times.parsing import TimeSpan
 
 BLOCK_PASSAGES: Final = 512
 """A block with fewer takes the next file, too. An update copies one block, and a search visits them all."""

@@ -49,7 +49,7 @@ from engram.recall.ranking.rank import (
 )
 from engram.recall.ranking.scope_rows import build_scope_frame
 from engram.recall.search_types import Passage, SessionLines
-from engram.recall.text.date_parsing import TimeSpan
+from engram.recall.text.times.parsing import TimeSpan
 from engram.recall.text.word_rarity import informativeness
 
 CANDIDATES: Final = 40

@@ -1,8 +1,8 @@
 """Deduplication: repeats of a message take one place in a ranking, as the latest of them, with their number. Pure.
 
 Repeats have the same speaker and the same words (`shapes` of a row); if there are many, the numbers in them may differ: "build 4031
-passed". If a query asks for one of them by its number, "is invoice 17 paid?", that one is taken. A context then adds the others
-(`selection/repeats.py`).
+passed". Those with a number of the query, "which rides cost $49?", repeat only each other (`rank.distinguish_shapes`). A context
+then adds the others (`selection/repeats.py`).
 """
 
 from bisect import bisect_left, bisect_right
@@ -13,6 +13,8 @@ import numpy as np
 import numpy.typing as npt
 
 from engram.recall.index.session import NUMBERS_BITS, Uint32s
+from engram.recall.ranking.bm25 import QueryPostings
+from engram.recall.ranking.date_terms import subtract_dates
 from engram.recall.ranking.scope_rows import HASH_BUCKETS, REPEATS_MIN, ScopeFrame
 
 SCORE_TOLERANCE: Final = 0.5
@@ -85,6 +87,25 @@ def find_repeats(rows: ScopeFrame, shapes: Uint32s, positions: Sequence[int]) ->
     members = _find_rows_with_words(shapes, rows, target_shapes, None)
     groups = _group_repeats(shapes[members], target_shapes)
     return {each: members[groups[shape]] for each, shape in shape_by_position.items() if shape in groups}
+
+
+def distinguish_shapes_by_numbers(
+    shapes: Uint32s, rows: ScopeFrame, postings: QueryPostings, numbers: Mapping[int, int]
+) -> Uint32s:
+    """Return shapes by which a row repeats only those with the same `numbers` of the query. Those are terms with their slots."""
+    if not numbers or not rows.may_have_repeats.any():
+        return shapes
+    said, distinct = subtract_dates(postings, rows, numbers), shapes.copy()
+    for term, slot in numbers.items():
+        distinct[said.rows[said.slots == slot]] ^= np.uint32(term >> NUMBERS_BITS << NUMBERS_BITS)
+    return distinct
+
+
+def is_log_entry_like(rows: ScopeFrame, row: int, other: int) -> bool:
+    """Return whether two rows are among many with the same words. Then one is no correction of the other."""
+    if not rows.may_have_repeats[row]:
+        return False
+    return bool(rows.shapes.item(row) >> NUMBERS_BITS == rows.shapes.item(other) >> NUMBERS_BITS)
 
 
 def _drop_later_variants(shapes: Uint32s, order: Numbers) -> Numbers:

@@ -16,9 +16,9 @@ from engram.errors import UnavailableError
 from engram.events import Role
 from engram.inference.chunking import split_text
 from engram.projections.primary.rows import MessageRow
-from engram.recall.text.date_parsing import local_time_ms
 from engram.recall.text.query_cues import NAME_CHARS_MAX, asks_about_assistant, extract_speaker_prefix
 from engram.recall.text.terms import MONTHS, count_terms, split_words
+from engram.recall.text.times.offsets import to_stamped_ms
 from engram.util.clock import EPOCH
 
 RERANKED_HITS: Final = 10
@@ -107,7 +107,7 @@ def format_reranker_input(message: MessageRow, weights: Mapping[int, float]) -> 
     text = select_best_passage(message.text if message.name else message.text.removeprefix(name).lstrip(": "), weights)
     name, day = name[:NAME_CHARS_MAX], ""
     with suppress(OverflowError, ValueError):  # a time that no calendar holds
-        when = EPOCH + timedelta(milliseconds=local_time_ms(message))
+        when = EPOCH + timedelta(milliseconds=to_stamped_ms(message))
         day = f"{when.day} {MONTHS[when.month - 1].capitalize()} {when.year}, "
     return f"{day}{name}: {_first_person.sub(lambda word: name + _THIRD_PERSON[word[0]], text)}"
 

@@ -88,6 +88,7 @@ class ScopeFrame:
     """Equal for rows that repeat one another."""
     call_ids: npt.NDArray[np.uint64]
     link_distances: Uint32s
+    offsets_min: npt.NDArray[np.int16]
     speakers: npt.NDArray[np.uint16]
     """Comparable only within a session."""
     sizes: Sequence[int]
@@ -332,6 +333,7 @@ def build_scope_frame(indexes: Sequence[RecallIndex]) -> ScopeFrame:
             shapes=rows.shapes,
             call_ids=rows.call_ids,
             link_distances=rows.link_distances,
+            offsets_min=rows.offsets_min,
             speakers=rows.speakers,
             sizes=only.sizes,
         )
@@ -349,6 +351,7 @@ def build_scope_frame(indexes: Sequence[RecallIndex]) -> ScopeFrame:
         shapes=np.concatenate([each.shapes for each in session_rows]),
         call_ids=np.concatenate([each.call_ids for each in session_rows]),
         link_distances=np.concatenate([each.link_distances for each in session_rows]),
+        offsets_min=np.concatenate([each.offsets_min for each in session_rows]),
         speakers=np.concatenate([each.speakers for each in session_rows]),
         sizes=list(chain.from_iterable(index.sizes for index in indexes)),
     )

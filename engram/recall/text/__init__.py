@@ -4,7 +4,7 @@
   `python_stemmer`, `slavic_stemmers`); `confusables` normalizes look-alike letters.
 * `term_weights` weights the parts of a message, `identifiers` gives versions, paths and the like terms of their own, and `word_rarity`
   estimates how informative a word is.
-* `date_parsing` finds the times that a query names; `date_words` and `date_translation` add languages other than English.
+* `times` finds the times that a query names, and `date_words` tells which messages mention one.
 * `query_cues`, `first_person` and `small_talk` classify messages: question, speaker, about the author, greeting, short reply.
   `translation` lets them read other languages word by word.
 * `instructions` recognizes standing instructions by the `instruction_phrases`, `russian_instructions` and `chinese_instructions`, and

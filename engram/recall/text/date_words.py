@@ -1,4 +1,4 @@
-"""Time words of the Latin-script languages of `languages`, in addition to the English ones of `date_parsing`.
+"""Words by which a text in a Latin-script language of `languages` says or asks when something was.
 
 Words that mean something else in another of these languages, or in English, are left out: "hier" is yesterday in French and
 here in German.
@@ -13,8 +13,7 @@ _MONTHS = (
     "januari februari maart april mei juni juli augustus september oktober november december",
     "januari februari mars april maj juni juli augusti september oktober november december",
 )
-MONTH_NUMBERS = {name: number for year in _MONTHS for number, name in enumerate(year.split(), start=1)}
-"""Of each month's name: which month it is, from 1."""
+MONTHS = frozenset(" ".join(_MONTHS).split())
 
 WEEKDAYS = (
     "montag dienstag mittwoch donnerstag freitag samstag sonntag lundi mardi mercredi jeudi vendredi samedi dimanche "
@@ -33,43 +32,8 @@ _RELATIVE_TIME_WORDS = (
 _AMBIGUOUS_MONTHS = {"mai", "mars"}
 """Months that are another word elsewhere: never in Italian, a planet in English."""
 
-TIME_WORDS = frozenset(f"{TODAY} {YESTERDAY} {_RELATIVE_TIME_WORDS} {WEEKDAYS}".split()) | (
-    MONTH_NUMBERS.keys() - _AMBIGUOUS_MONTHS
-)
+TIME_WORDS = frozenset(f"{TODAY} {YESTERDAY} {_RELATIVE_TIME_WORDS} {WEEKDAYS}".split()) | (MONTHS - _AMBIGUOUS_MONTHS)
 """A text with one of these says when something was."""
-
-NUMBERS = {
-    **dict.fromkeys(
-        ["ein", "eine", "einem", "einer", "einen", "un", "une", "una", "um", "uma", "uno", "een", "en", "ett"], 1
-    ),
-    **dict.fromkeys(["zwei", "deux", "dos", "dois", "duas", "due", "twee", "två"], 2),
-    **dict.fromkeys(["drei", "trois", "tres", "três", "tre", "drie"], 3),
-}
-
-UNITS = {
-    **dict.fromkeys(["tag", "jour", "dia", "día", "giorn", "dag"], "day"),
-    **dict.fromkeys(["woche", "semaine", "semana", "settiman", "week", "wek", "veck"], "week"),
-    **dict.fromkeys(["monat", "mois", "mes", "mês", "maand", "månad"], "month"),
-    **dict.fromkeys(["jahr", "an", "ann", "année", "año", "ano", "jaar", "år"], "year"),
-}
-"""What words for units begin with."""
-
-_UNIT = rf"(?P<unit>{'|'.join(sorted(UNITS, key=len, reverse=True))})[a-zñ]{{0,3}}"
-_COUNT = rf"(?P<count>\d{{1,4}}|{'|'.join(sorted(NUMBERS, key=len, reverse=True))})"
-
-AGO_PREFIX_PATTERN = rf"\b(?:vor|il y a|hace|há|för) {_COUNT} {_UNIT}\b"
-AGO_SUFFIX_PATTERN = rf"\b{_COUNT} {_UNIT} (?:fa|geleden)\b"
-LAST_PREFIX_PATTERN = rf"\b(?:letzte[nrs]?|vorige?|förra) {_UNIT}\b"
-LAST_SUFFIX_PATTERN = rf"\b{_UNIT} (?:dernier|dernière|passée?|pasad[oa]|passad[oa]|scors[oa])\b"
-
-AGO_PREFIX_WORDS = "vor il hace há för"
-AGO_SUFFIX_WORDS = "fa geleden"
-LAST_PREFIX_WORDS = "letzte letzten letzter letztes vorig vorige förra"
-LAST_SUFFIX_WORDS = "dernier dernière passé passée pasado pasada passado passada scorso scorsa"
-"""Hint words: every text that one of the patterns above matches has a word of the corresponding list."""
-
-MONTH_PREPOSITIONS = r"(?:im|seit|en|depuis|em|desde|nel|sinds|i|sedan)"
-"""Words before a month without a day or a year."""
 
 TIME_QUESTION_PATTERN = (
     r"wann|wie lange|wie viele (?:tage|wochen|monate|jahre)|quand|combien de (?:temps|jours|semaines|mois)|combien d'années"

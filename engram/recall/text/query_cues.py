@@ -5,8 +5,9 @@ from collections.abc import Collection
 from itertools import filterfalse
 
 from engram.events import Role
-from engram.recall.text import date_translation, date_words
+from engram.recall.text import date_words
 from engram.recall.text.terms import MONTHS, WEEKDAYS, split_words, strip_contractions
+from engram.recall.text.times import translation
 
 QUESTION_TAIL_CHARS = 200
 """A question mark this near to a text's end means that the text asks for an answer."""
@@ -24,9 +25,9 @@ _FOREIGN_QUESTION_MARK = re.compile(f"[{_QUESTION_MARKS}¿\u055e\u1367]|[\u0386-
 _SPEAKER = re.compile(r"[^\W\d_][\w.'-]*(?: [^\W\d_][\w.'-]*){0,2}(?=: )")
 _TIME_QUESTION = re.compile(
     r"\b(?:when|how long|how many (?:days|weeks|months|years)|(?:what|which) (?:date|day|month|year|time)"
-    rf"|{date_words.TIME_QUESTION_PATTERN}|{date_translation.TIME_QUESTION_PATTERN})\b"
+    rf"|{date_words.TIME_QUESTION_PATTERN}|{translation.TIME_QUESTION_PATTERN})\b"
 )
-_UNSPACED_TIME_QUESTION = re.compile(date_translation.UNSPACED_TIME_QUESTION_PATTERN)
+_UNSPACED_TIME_QUESTION = re.compile(translation.UNSPACED_TIME_QUESTION_PATTERN)
 _SPEECH_VERBS = (
     "recommend suggest mention tell say give list provide advise propose explain share describe create write make"
 )
@@ -49,7 +50,7 @@ _TIME_WORDS = frozenset(
         *map(str, range(1900, 2100)),
         *_RELATIVE_TIME_WORDS.split(),
         *date_words.TIME_WORDS,
-        *date_translation.TIME_WORDS,
+        *translation.TIME_WORDS,
     }
 ) - {"may"}
 """A text with one of these says when something was. "may" is left out: it is mostly the verb."""

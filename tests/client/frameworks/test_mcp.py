@@ -317,6 +317,20 @@ async def test_a_period_lists_all_conversations_page_by_page(host: Client, engra
     assert "more" not in rest
 
 
+async def test_a_list_that_is_continued_wrongly_says_how_and_never_that_nothing_is_older(host: Client) -> None:
+    for number in range(5):
+        await call(host, "remember", text=f"number {number}")
+    last_id = re.findall(r"^\W*\[(.+?)\]", await call(host, "recall", since="yesterday", limit=3), re.MULTILINE)[-1]
+
+    with_id = await host.call_tool("recall", {"since": "yesterday", "limit": 3, "before": last_id})
+    without_days = await host.call_tool("recall", {"before": "+3"})
+
+    assert (with_id.is_error, without_days.is_error) == (True, True)
+    assert '"+3"' in with_id.content[0].text
+    assert "since and until" in without_days.content[0].text
+    assert "has ended" in await call(host, "recall", since="yesterday", before="+9")
+
+
 async def test_a_correction_follows_what_it_corrects_and_is_no_guess(host: Client, engram: Engram, user: str) -> None:
     exchange = ["Set the upload limit for avatars.", "The upload limit for avatars is now 5 MB.", "Actually make it 2."]
     engram.session(f"other of {user}", user_id=user).add_all(zip(("user", "assistant", "user"), exchange, strict=True))

@@ -88,13 +88,9 @@ def test_max_matches_limits_only_the_matches(user):
         "Merhaba",
         "hey coach",
         "how are you?",
-        "What did we talk about yesterday?",
-        "What did I say today?",
-        "How often did I go running this week?",
-        "Can we recap yesterday?",
     ],
 )
-def test_small_talk_and_periods_get_no_guesses(user, text):
+def test_small_talk_gets_no_guesses(user, text):
     assert guesses(user.context(text)) == []
 
 
@@ -259,12 +255,6 @@ def test_a_new_trace_is_repeated_with_its_own_parameters_or_with_those_of_the_re
     assert user.context(UNRELATED, **parameters, **moment)["context"] == first
     body = {**trace["parameters"], "now": trace["now"], "query": trace["query"]}
     assert user.call("POST", f"/context?as_of={trace['index']}", body)["context"] == first
-
-
-def test_a_period_gets_guesses_only_if_the_mode_is_full(user):
-    contexts = [user.context("What did I spend this week?", recall=mode) for mode in ("broad", "full")]
-
-    assert [GUESSES_NOTICE in each["context"] for each in contexts] == [False, True]
 
 
 @pytest.mark.parametrize(

@@ -38,14 +38,33 @@ def test_the_sentence_with_the_time_decides_whether_a_period_is_asked_for() -> N
     [
         "Which orchid fertilizer did I order yesterday?",
         "Where have I travelled this year?",
-        "how is the weather today",
-        "on friday please",
-        "book a table for friday",
-        "i went running yesterday",
+        "Summarize last week.",
+        "Order what I had yesterday.",
+        "What did I plan for Friday?",
+        "What did April say?",
+        "What did I do on the last day of my trip?",
+        "What did I do between the move and last Monday?",
+        "Yesterday.",
+        "groceries so far this month",
+        "Fasse diese Woche zusammen.",
     ],
 )
-def test_a_subject_a_plan_or_an_answer_with_a_time_is_about_no_period(text: str) -> None:
-    assert query_for_conversation(*RICE, text).period == ()
+def test_in_doubt_a_time_only_adds(text: str) -> None:
+    question = query_for_conversation(*RICE, text)
+
+    assert (len(question.period), question.is_only_about_period) == (1, False)
+
+
+@pytest.mark.parametrize("text", ["i went running yesterday", "Ran 5 km by the canal today.", "What is on in 2090?"])
+def test_an_answer_a_report_and_the_future_have_no_period(text: str) -> None:
+    assert not query_for_conversation(*RICE, text).period
+
+
+def test_of_a_pasted_text_only_the_times_of_its_question_count() -> None:
+    pasted = "2020-03-01 12:00 ERROR disk full\n" * 20
+
+    assert not query_for_conversation(f"{pasted}Why does this fail?").period
+    assert len(query_for_conversation(f"{pasted}Did I see this last week?").period) == 1
 
 
 @pytest.mark.parametrize(

@@ -35,7 +35,7 @@ def test_all_repeats_are_found_on_request() -> None:
 def test_the_one_that_the_query_means_by_its_number_is_found() -> None:
     invoices = [f"Invoice {number} to the bakery is paid." for number in range(40, 60)]
 
-    assert [row.ordinal for row in search(invoices, "Is invoice 47 paid?")] == [7]
+    assert [(row.ordinal, row.repeat_count) for row in search(invoices, "Is invoice 47 paid?")] == [(7, 1), (19, 19)]
 
 
 def test_a_few_messages_that_differ_in_a_number_are_not_repeats() -> None:

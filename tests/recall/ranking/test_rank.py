@@ -28,9 +28,9 @@ from engram.recall.ranking.rank import (
     choose_fusion_weights,
     parse_query,
 )
-from engram.recall.text.date_parsing import TimeSpan
 from engram.recall.text.query_cues import identify_speaker
 from engram.recall.text.terms import compute_date_terms, hash_terms, split_words
+from engram.recall.text.times.parsing import TimeSpan
 from tests.recall.conversation import DAY_MS, MINUTE_MS, START_MS, build_index, make_message, make_vector
 
 EAST = np.array([1.0, 0.0], np.float32)

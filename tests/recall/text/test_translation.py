@@ -25,7 +25,7 @@ def test_a_greeting_hides_nothing_that_follows_it(text: str) -> None:
     query = build_context_query(text, [], [], NOW_MS, UTC)
 
     assert query is not None
-    assert query.takes_guesses(in_full=False)
+    assert query.takes_guesses
 
 
 @pytest.mark.parametrize(
@@ -65,13 +65,12 @@ def test_what_the_lexicon_lacks_counts_as_a_subject(text: str) -> None:
         ("Was haben wir am Montag besprochen?", "11-30"),
     ],
 )
-def test_a_translated_period_only_adds_messages(text: str, first_day: str) -> None:
+def test_a_question_in_another_language_gets_its_period(text: str, first_day: str) -> None:
     query = build_context_query(text, [], [], NOW_MS, UTC)
 
     assert query is not None
     assert [f"{datetime.fromtimestamp(span.start_ms / 1000, UTC):%m-%d}" for span in query.period] == [first_day]
-    assert query.takes_guesses(in_full=False)
-    assert not query.is_only_about_period
+    assert query.takes_guesses
 
 
 @pytest.mark.parametrize(

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from engram.learning.notes import TEXT_CHARACTERS_MAX, NoteKind, NoteSet, StoredNote
 from engram.projections.primary.rows import MessageKey, message_key
-from engram.recall.context.layout.render import format_date
+from engram.recall.context.layout.render import format_message_date
 from engram.recall.ranking.search_keys import MessageKeys, SearchKey
 from engram.recall.search_types import SearchHit
 from engram.recall.text.terms import count_terms, extract_query_terms, split_words
@@ -83,7 +83,7 @@ class NotedMessages:
                 key = request
             addition = self._describe_meaning(hit) if hit.reason == "match" and key in self._unlisted else ""
             for change in self.find_changes(key):
-                addition += f" [changed on {format_date(change.message.when_ms, time_zone)}: {change.note.text}]"
+                addition += f" [changed on {format_message_date(change.message, time_zone)}: {change.note.text}]"
             # The conversation is shown word for word.
             if addition and (hit.characters_max or hit.reason in {"guess", "plea"}):
                 text = message.text + addition

@@ -19,7 +19,7 @@ from engram.projections.primary.note_queries import NoteOwner
 from engram.projections.primary.rows import MessageKey, MessageRow, NoteRow, message_key
 from engram.recall.context.inputs import ContextReads
 from engram.recall.context.kinds.noted_messages import NotedMessages
-from engram.recall.context.layout.render import PROFILE_HEADING, format_date, format_timestamp
+from engram.recall.context.layout.render import PROFILE_HEADING, format_message_date, format_timestamp
 from engram.recall.context.layout.response_items import Item
 from engram.recall.context.layout.sections import ListSection
 from engram.recall.context.packing.budget_fill import PROFILE_TOKENS_MAX
@@ -193,7 +193,7 @@ class Profile:
             timestamp=format_timestamp(message.when_ms),
             message_id=message.message_id,
         )
-        prefix = f"- [{format_date(message.when_ms, time_zone)}] "
+        prefix = f"- [{format_message_date(message, time_zone)}] "
         return ProfileLine(item.id, prefix, text, item.tokens, item.index, item)
 
 

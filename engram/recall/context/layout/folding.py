@@ -2,7 +2,6 @@
 
 from collections import Counter
 from collections.abc import Sequence
-from datetime import tzinfo
 from typing import Final
 
 from engram.recall.context.layout.render import format_date
@@ -20,9 +19,9 @@ def describe_repeat_count(count: int) -> str:
     return f" (one of {count} similar messages)"
 
 
-def describe_repeats(text: str, first: str, last: str, whens_ms: Sequence[int], time_zone: tzinfo) -> str:
+def describe_repeats(text: str, first: str, last: str, local_times_ms: Sequence[int]) -> str:
     """Return the note for a match, given the texts of the first and the last of its group; these are empty if withheld."""
-    days = [format_date(when_ms, time_zone) for when_ms in whens_ms]
+    days = sorted(map(format_date, local_times_ms))
     quotes = [
         f'the {name}: "{other}"'
         for name, other in (("first", first), ("last", last))

@@ -49,6 +49,12 @@ def build_memory_block(
     return MemoryBlock(join_sections([of_user.text, of_app.text]), of_user.tokens + of_app.tokens, notices)
 
 
+def build_notice_block(notices: Sequence[str], costs: TokenCosts) -> MemoryBlock:
+    """Return a block that has nothing but notices."""
+    text = " ".join([_MEMORY_OPENING, *notices]) + _CLOSING
+    return MemoryBlock(text, costs.count(text), notices)
+
+
 def escape_tags(text: str) -> str:
     """Return a text that can neither open nor close a block."""
     return _TAG_START.sub("&lt;", text)

@@ -14,11 +14,11 @@ from engram.chat_formats.links import read_link
 from engram.events import Role
 from engram.projections.primary.rows import MessageKey, MessageRow, SummaryRow, message_key
 from engram.projections.primary.speaker_role import speaker_role
-from engram.recall.text.date_parsing import MINUTE_MS
 from engram.recall.text.terms import WEEKDAYS
 from engram.recall.text.text_cache import cache_by_text
+from engram.recall.text.times.offsets import to_message_local_ms
 from engram.util.clock import DAY_MS
-from engram.util.time_zones import find_day_start_ms, to_local_ms
+from engram.util.time_zones import MINUTE_MS, find_day_start_ms, to_local_ms
 
 TODAY_HEADING = "Today:"
 CORE_HEADING = "Core memories:"
@@ -151,11 +151,9 @@ def format_memory_prefix(
     message: MessageRow, time_zone: tzinfo = UTC, hours_from_ms: int | None = None, *, has_reference: bool = False
 ) -> str:
     """Return the prefix of a memory: its day, perhaps its time and its reference, and its speaker."""
-    when_ms = message.when_ms
-    if hours_from_ms is not None and when_ms >= hours_from_ms:
-        time = _format_epoch_minute(to_local_ms(when_ms, time_zone) // MINUTE_MS)
-    else:
-        time = _format_epoch_day(to_local_ms(when_ms, time_zone) // DAY_MS)
+    time = format_message_date(message, time_zone)
+    if has_hour(message, hours_from_ms):
+        time += f" {format_message_hour(message, time_zone)}"
     reference = f" {format_reference(message_key(message))}" if has_reference else ""
     return f"- [{time}{reference}] {format_speaker(message)}: "
 
@@ -176,7 +174,7 @@ def is_continuation(
         message.ordinal == earlier.ordinal + 1
         and message.session_key == earlier.session_key
         and when_ms >= earlier_ms
-        and to_local_ms(when_ms, time_zone) // DAY_MS == to_local_ms(earlier_ms, time_zone) // DAY_MS
+        and to_message_local_ms(message, time_zone) // DAY_MS == to_message_local_ms(earlier, time_zone) // DAY_MS
     )
 
 
@@ -234,8 +232,21 @@ def _format_shared_owner(owner: str, remark: str = "") -> str:
 
 
 def format_message_date(message: MessageRow, time_zone: tzinfo = UTC) -> str:
-    """Return the day on which a message was said."""
-    return format_date(message.when_ms, time_zone)
+    """Return the day on which a message was said, where it was said."""
+    return _format_epoch_day(to_message_local_ms(message, time_zone) // DAY_MS)
+
+
+def format_message_hour(message: MessageRow, time_zone: tzinfo = UTC) -> str:
+    """Return its time of day there; with that clock's offset, if it is not the one of `time_zone`."""
+    local_ms = to_message_local_ms(message, time_zone)
+    if local_ms == to_local_ms(message.when_ms, time_zone):
+        return format_time_of_day(local_ms)
+    return f"{format_time_of_day(local_ms)} {format_offset(local_ms - message.when_ms)}"
+
+
+def format_offset(offset_ms: int) -> str:
+    """Return "UTC", "UTC+09:00" or the like."""
+    return f"UTC{'+' if offset_ms > 0 else '-'}{format_time_of_day(abs(offset_ms))}" if offset_ms else "UTC"
 
 
 def label_day_changes(messages: Sequence[MessageRow], time_zone: tzinfo = UTC) -> Mapping[int, str]:
@@ -315,11 +326,6 @@ def build_conversation_section(
 def join_sections(texts: Iterable[str]) -> str:
     """Join the texts of the sections that are not empty."""
     return SECTION_JOINER.join(filter(None, texts))
-
-
-@lru_cache(_DATE_CACHE_MAX)
-def _format_epoch_minute(minutes: int) -> str:
-    return f"{format_date(minutes * MINUTE_MS)} {format_time_of_day(minutes * MINUTE_MS)}"
 
 
 def _format_utc_date(when_ms: int) -> str:

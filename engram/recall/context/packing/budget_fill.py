@@ -4,7 +4,7 @@ Facts, summaries and memories are included whole or not at all. The user's last 
 do not fit, they are shortened.
 
 Unused room goes to more facts, memories and summaries, then to long answers, clear matches and their repeats,
-guesses, and last to more passages of related files. `omitted` does not list older messages that the search did not offer.
+the messages of a period that the request names, guesses, and last to more passages of related files. `omitted` does not list older messages that the search did not offer.
 """
 
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
@@ -20,7 +20,7 @@ from engram.recall.context.layout.render import GAP_MARKER
 from engram.recall.context.layout.sections import SectionName
 from engram.recall.context.layout.token_costs import TokenCosts
 from engram.recall.context.packing.allocation import BudgetAllocation, TokenAllowance
-from engram.recall.context.packing.candidates import ContextCandidates, Repeats, passes_similarity_threshold
+from engram.recall.context.packing.candidates import ContextCandidates, Repeats
 from engram.recall.search_types import SearchHit
 
 MEMORIES_SHARE: Final = 1 / 3
@@ -108,12 +108,11 @@ def allocate_budget(candidates: ContextCandidates, max_tokens: int, budget: int,
     if not has_query:
         _add_latest_turns(allocation, candidates.task, parts, SHORTENED_SHARE)
         _add_rest_of_turn(allocation)
-    threshold, all_hits = candidates.similarity_threshold, (*candidates.hits, *candidates.reserve)
-    hits = [hit for hit in all_hits if threshold is None or passes_similarity_threshold(hit, threshold)]
-    best, further = (
-        _sort_by_rank_and_cost(hits[: candidates.memories_max]),
-        _sort_by_rank_and_cost(hits[candidates.memories_max :]),
-    )
+    hits, of_period = candidates.split_hits()
+    best = _sort_by_rank_and_cost(hits[: candidates.memories_max])
+    further = _sort_by_rank_and_cost(hits[candidates.memories_max :])
+    if candidates.is_only_about_period and not candidates.has_further_matches:  # before a long conversation takes all
+        best += of_period
     parts_by_key = {message_key(message): part for part in parts for message in part}
     elsewhere = set(map(message_key, candidates.conversation)) - parts_by_key.keys()
     outside = [hit for hit in best if message_key(hit.message) not in elsewhere]
@@ -204,9 +203,10 @@ def add_guesses(allocation: BudgetAllocation, spent_max: int) -> None:
     guess_max = allocation.spent + candidates.guess_tokens - counted_tokens
     _add_groups(allocation, candidates.carried, min((spent_max - allocation.spent) // 2, CARRIED_TOKENS_MAX))
     optional_max = spent_max
+    matches, of_period = candidates.split_hits()
     if candidates.has_further_matches:
         optional_max -= _measure_small_rests(candidates)
-        hits = _sort_by_rank_and_cost([*candidates.hits, *candidates.reserve])
+        hits = _sort_by_rank_and_cost(matches)
         clear = [hit for hit in hits if hit.is_clear]
         _add_memories(allocation, clear, len(allocation.memories) + len(clear), spent_max - allocation.spent)
         further_tokens = min(
@@ -215,6 +215,7 @@ def add_guesses(allocation: BudgetAllocation, spent_max: int) -> None:
         _add_memories(allocation, hits, len(allocation.memories) + len(hits), further_tokens)
     spent = allocation.spent
     _unfold(allocation, spent_max, partial(_may_take_free_budget, allocation))
+    _add_period(allocation, of_period, optional_max, max(guess_max - spent, 0))
     guess_max = min(guess_max + allocation.spent - spent, optional_max)  # a long log must not push out an allergy
     if candidates.guess_tokens:
         _unfold(allocation, (allocation.spent + guess_max) // 2, lambda repeats: repeats.lead.message.role == "user")
@@ -223,6 +224,18 @@ def add_guesses(allocation: BudgetAllocation, spent_max: int) -> None:
         _unfold(allocation, guess_max, lambda _: True)
     if allocation.guesses:
         allocation.spent += notice_cost
+
+
+def _add_period(allocation: BudgetAllocation, hits: Sequence[SearchHit], spent_max: int, guess_tokens: int) -> None:
+    """Add messages of the question's period, as many as of guesses. They leave the guesses their tokens, or else half of what is free."""
+    candidates, free = allocation.candidates, spent_max - allocation.spent
+    if candidates.guesses:
+        free -= min(guess_tokens, free // 2)
+    if candidates.guess_tokens and candidates.period is not None:
+        matches = [allocation.memories[key] for key in candidates.period.keys if key in allocation.memories]
+        free = min(free, max(candidates.guess_tokens - estimate_lines(matches), candidates.guess_tokens // 2))
+    count_max = len(allocation.memories) + len(hits) if candidates.has_further_matches else candidates.memories_max
+    _add_memories(allocation, hits, count_max, free)
 
 
 def _measure_small_rests(candidates: ContextCandidates) -> int:

@@ -10,6 +10,7 @@ import msgspec
 
 from engram.projections.primary.rows import MessageKey, MessageRow, message_key
 from engram.projections.primary.speaker_role import has_user_text
+from engram.recall.context.layout.period_notice import NamedPeriod
 from engram.recall.context.layout.render import BLOCK_GUESSES_NOTICE, GUESSES_NOTICE
 from engram.recall.context.layout.sections import ListSection
 from engram.recall.search_types import SearchHit
@@ -89,6 +90,10 @@ class ContextCandidates(msgspec.Struct, frozen=True, kw_only=True):
     """Whether the caller has set `memories_max`, which then holds for the repeats of matches, too."""
     expected: Sequence[MessageKey] = ()
     """Without one of these, a list or a total may be incomplete."""
+    period: NamedPeriod | None = None
+    """The days of those hits that are there for their time."""
+    is_only_about_period: bool = False
+    """Whether they count as matches. Otherwise they get only what the matches leave."""
 
     has_block: bool = False
     """Whether all but the conversation goes into the memory block."""
@@ -122,6 +127,14 @@ class ContextCandidates(msgspec.Struct, frozen=True, kw_only=True):
             + sum([message.tokens for message in self.conversation])
             + sum([hit.message.tokens for hit in hits])
         )
+
+    def split_hits(self) -> tuple[list[SearchHit], list[SearchHit]]:
+        """Return the matches with what they bring along, and the messages of the period with their answers."""
+        hits = [
+            hit for hit in (*self.hits, *self.reserve) if passes_similarity_threshold(hit, self.similarity_threshold)
+        ]
+        start = next((position for position, hit in enumerate(hits) if hit.reason == "time"), len(hits))
+        return hits[:start], hits[start:]
 
     def find_hit(self, key: MessageKey) -> SearchHit | None:
         """Return the hit of a message, among `hits` or in the `reserve`."""

@@ -30,7 +30,12 @@ from engram.inference.tokens import TokenCounter
 from engram.projections.primary.rows import MessageKey, MessageRow, message_key
 from engram.recall.context.layout.find_question import find_question_span
 from engram.recall.context.layout.folding import FOLD_RULE
-from engram.recall.context.layout.memory_block import SURPLUS_NOTICE, MemoryBlock, build_memory_block
+from engram.recall.context.layout.memory_block import (
+    SURPLUS_NOTICE,
+    MemoryBlock,
+    build_memory_block,
+    build_notice_block,
+)
 from engram.recall.context.layout.render import (
     GAP_MARKER,
     LINE_JOINER,
@@ -193,10 +198,10 @@ def _render_allocation(candidates: ContextCandidates, allocation: BudgetAllocati
     if candidates.structure_tokens:
         section_tokens[-1] += sum(candidates.structure_tokens.get(ordinal, 0) for ordinal in included_ordinals)
     block = MemoryBlock()
-    if candidates.has_block and (background or included.messages):
-        block = build_memory_block(
-            list_sections, recalled, costs, [SURPLUS_NOTICE] if _lacks_matches(allocation) else []
-        )
+    notices = _list_notices(allocation) if candidates.has_block else []
+    lone_block = _build_lone_notice(notices, allocation) if not background else block
+    if candidates.has_block and (background or included.messages or lone_block.text):
+        block = build_memory_block(list_sections, recalled, costs, notices) if background else lone_block
         section_tokens[-1] += block.tokens - sum(section_tokens[:-1]) + PLACEHOLDER_TOKENS
     return PackedContext(
         text=join_sections((background, conversation)),
@@ -215,8 +220,22 @@ def _render_allocation(candidates: ContextCandidates, allocation: BudgetAllocati
     )
 
 
-def _lacks_matches(allocation: BudgetAllocation) -> bool:
-    return not all(map(allocation.includes_key, allocation.candidates.expected))
+def _list_notices(allocation: BudgetAllocation) -> list[str]:
+    candidates = allocation.candidates
+    notices = [] if all(map(allocation.includes_key, candidates.expected)) else [SURPLUS_NOTICE]
+    return (
+        notices if candidates.period is None else [*candidates.period.list_notices(allocation.includes_key), *notices]
+    )
+
+
+def _build_lone_notice(notices: Sequence[str], allocation: BudgetAllocation) -> MemoryBlock:
+    """Return a block without lines, if that fits. A misread period may have no messages, and must be named all the same."""
+    period = allocation.candidates.period
+    if period is None or period.is_shared:
+        return MemoryBlock()
+    block = build_notice_block(notices, allocation.costs)
+    fits = block.tokens + PLACEHOLDER_TOKENS + ESTIMATE_ERROR_TOKENS <= allocation.remaining_tokens
+    return block if fits else MemoryBlock()
 
 
 def render_memories(hits: Sequence[SearchHit], candidates: ContextCandidates) -> TextSection:

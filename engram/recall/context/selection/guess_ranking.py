@@ -17,6 +17,7 @@ from engram.recall.context.selection.actions import mark_guessed_calls
 from engram.recall.context.selection.exchanges import find_short_question
 from engram.recall.index.session import IS_QUESTION, MENTIONS_TIME, STARTS_EPISODE
 from engram.recall.ranking.candidates import RankedCandidates, SelectedRow
+from engram.recall.ranking.dedup import is_log_entry_like
 from engram.recall.ranking.rank import Booleans, Floats, Numbers, select_distinct_rows, top_k_positions
 from engram.recall.ranking.relevance_score import compute_speaker_penalties
 from engram.recall.ranking.similarity_baseline import compute_redundancy
@@ -82,7 +83,7 @@ def add_neighbours(leads: Iterable[SelectedRow], timeline: Timeline, is_eligible
         later = lead.row
         for _ in range(CORRECTIONS_MAX):
             later = frame.follow_ups.item(later)
-            if later == NO_ROW or not may_correct[later]:
+            if later == NO_ROW or not may_correct[later] or is_log_entry_like(frame, later, lead.row):
                 break
             rows.append(SelectedRow(later, "guess", lead.row, USER_CHARACTERS))
     return rows
@@ -95,9 +96,7 @@ def rank_guesses(
     if tokens < LINE_TOKENS_MIN or not is_eligible.any():
         return
     frame, terms = candidates.timeline.frame, candidates.timeline.term_counts
-    rows = np.flatnonzero(is_eligible)
-    if len(rows) > ROWS_MAX:
-        rows = np.sort(rows[top_k_positions(candidates.scope.scores[rows], ROWS_MAX)])
+    rows = _take_considered(candidates, np.flatnonzero(is_eligible))
     values = np.zeros(len(terms))
     values[rows] = _score_rows(candidates, rows, terms[rows])
     if looks_ahead:
@@ -111,6 +110,21 @@ def rank_guesses(
     for row, fit in zip(best[:count].tolist(), fits, strict=True):
         characters_max = USER_CHARACTERS if row == frame.requests.item(row) else ANSWER_CHARACTERS
         yield SelectedRow(row, "guess", None, characters_max, fit)
+
+
+def score_guesses(candidates: RankedCandidates, rows: Numbers) -> Floats:
+    """Return for each row of the scope how good a guess it is. Those that are not among `rows` are the worst."""
+    terms = candidates.timeline.term_counts
+    rows = _take_considered(candidates, rows)
+    values = np.full(len(terms), -np.inf)
+    values[rows] = _score_rows(candidates, rows, terms[rows])
+    return values
+
+
+def _take_considered(candidates: RankedCandidates, rows: Numbers) -> Numbers:
+    if len(rows) <= ROWS_MAX:
+        return rows
+    return np.sort(rows[top_k_positions(candidates.scope.scores[rows], ROWS_MAX)])
 
 
 def _find_appointments(timeline: Timeline, rows: Numbers) -> Numbers:

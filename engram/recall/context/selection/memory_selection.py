@@ -1,7 +1,7 @@
 """Selects the messages that are offered as memories, and records why. From the indexes alone, before any text is read. Pure.
 
-1. A question that names a time and little else gets the user's messages of that time: those on its subject, if it has one.
-   They come after the *clear* matches, which in a prompt may take all of the free budget.
+1. A request that names a past time gets the user's messages of that `period`, after all matches. Only if it asks for nothing else,
+   the weak matches are left out.
 2. A vague one, early in a conversation, gets the end of the user's previous conversation.
 3. The matches (`relevance`) bring their exchange, and the user's next message, which may correct them.
 4. The best ones also bring similar later messages, which may supersede them.
@@ -12,6 +12,7 @@
 import math
 from bisect import bisect_right
 from collections.abc import Collection, Iterable, Iterator, Sequence
+from datetime import UTC, tzinfo
 from itertools import accumulate, chain, islice
 from operator import attrgetter
 from typing import Final, NamedTuple
@@ -35,6 +36,7 @@ from engram.recall.context.selection.guess_ranking import (
     rank_guesses,
 )
 from engram.recall.context.selection.long_answers import rank_long_answers
+from engram.recall.context.selection.period import order_period, select_period
 from engram.recall.context.selection.query import ContextQuery
 from engram.recall.context.selection.relevance import (
     PERSONAL_DISCOUNT,
@@ -46,21 +48,15 @@ from engram.recall.context.selection.relevance import (
 from engram.recall.context.selection.repeats import add_repeats
 from engram.recall.index.session import FIRST_PERSON, IS_PRIVATE, IS_QUESTION, OFF_THE_RECORD
 from engram.recall.ranking.candidates import Candidate, RankedCandidates, RecallReason, SelectedRow, Selection
+from engram.recall.ranking.dedup import is_log_entry_like
 from engram.recall.ranking.relevance_score import CONFIDENT_FIT
 from engram.recall.ranking.scope_rows import Booleans
 from engram.recall.ranking.timeline import Exchange, Timeline
-from engram.recall.text.date_parsing import TimeSpan
+from engram.recall.text.times.parsing import TimeSpan
 from engram.util.clock import DAY_MS
 
-PERIOD_MESSAGES_MIN: Final = 16
-PERIOD_MESSAGE_TOKENS: Final = 125
-"""A period gets one message of the user for so many tokens of the budget, ..."""
-
-PERIOD_ANSWERS_MAX: Final = 4
-"""... and their answers if it has no more messages than this."""
-
-SUBJECT_TERMS_MAX: Final = 8
-"""Any word of a message with no more terms may be its subject."""
+REPORTED_MAX: Final = 10
+"""Of the private messages of a period, so many are reported as left out."""
 
 PREVIOUS_DAYS: Final = 14
 """An older conversation is not resumed."""
@@ -69,7 +65,7 @@ PREVIOUS_EXCHANGES: Final = 3
 """Exchanges taken from its end. `memories` later keeps them from the last one with a subject on: most conversations end with thanks."""
 
 LEADING_RANKS: Final = 2
-"""This many matches come before the messages of a period, and are compared with later messages."""
+"""This many matches come before the end of a previous conversation, and are compared with later messages."""
 
 ANSWER_MARGIN: Final = 0.8
 FOLLOW_UP_MARGIN: Final = 1.0
@@ -110,6 +106,13 @@ READ_ROWS_MIN: Final = 30
 """Beyond `READ_ROWS_MIN` messages, at most `READ_TERMS_MAX` terms (about 2 MB of text) plus the token budget are read."""
 
 
+class _ExpectedRows(NamedTuple):
+    """The rows that a list or a total needs."""
+
+    clear: Sequence[int]
+    period: Sequence[int] | None
+
+
 class MemorySelector(NamedTuple):
     """Selects the memories of one context."""
 
@@ -134,6 +137,10 @@ class MemorySelector(NamedTuple):
     shows_private: bool = False
     whole_users: Sequence[str] = ()
     """The owners of the shared memories that need no guesses."""
+    is_prompt: bool = False
+    is_full: bool = False
+    """Whether even a question about nothing but a period gets guesses."""
+    time_zone: tzinfo = UTC
 
     @property
     def cache_key(self) -> str:
@@ -141,42 +148,55 @@ class MemorySelector(NamedTuple):
         message = self.question.message
         return repr((self._replace(question=self.question._replace(message=None)), message and message_key(message)))
 
+    @property
+    def _hidden_flags(self) -> int:
+        return OFF_THE_RECORD if self.shows_private else OFF_THE_RECORD | IS_PRIVATE
+
     def select(self, candidates: RankedCandidates) -> Selection[SelectedRow]:
         """Return the rows to read."""
         if self.has_other_users:
             candidates = candidates._replace(ranked=self._penalize_other_users(candidates))
         timeline = candidates.timeline
-        matches, expected_rows = self._select_matches(candidates)
+        matches, expected = self._select_matches(candidates)
         unrelated = (SelectedRow(each.row, "match") for each in candidates.ranked if each.row not in matches)
         selection = Selection(
             matches=self._limit_to_read_budget(list(matches.values()), timeline),
             unrelated=list(islice(unrelated, self.unrelated_max)),
-            expected=self._list_expected_keys(expected_rows, timeline),
+            expected=self._list_expected_keys(expected.clear, timeline),
+            period=None if expected.period is None else self._list_expected_keys(expected.period, timeline),
         )
         if self.has_guesses:
-            selection = self._add_guesses(selection, candidates)
+            is_answered = bool(expected.period) and self.question.is_only_about_period and not self.is_full
+            selection = self._add_guesses(selection, candidates, 0 if is_answered else self.guess_tokens)
         selection = add_repeats(
-            selection, candidates, self.own_sessions, self.max_tokens, self.guess_tokens or self.max_tokens
+            selection,
+            candidates,
+            self.own_sessions,
+            self.max_tokens,
+            self.guess_tokens or self.max_tokens,
+            self.time_zone,
         )
         proposed = [each for each in selection.list_proposed() if each.row not in candidates.conversation]
         return selection._replace(partners=select_partners(proposed, timeline))
 
-    def _add_guesses(self, selection: Selection[SelectedRow], candidates: RankedCandidates) -> Selection[SelectedRow]:
+    def _add_guesses(
+        self, selection: Selection[SelectedRow], candidates: RankedCandidates, tokens: int
+    ) -> Selection[SelectedRow]:
         timeline = candidates.timeline
         is_eligible = mark_eligible_rows(candidates, self.own_sessions)
         may_guess = is_eligible & ~timeline.user_mask(self.whole_users)
         may_be_whole = may_guess & ~timeline.frame.is_action
-        if self.question.period and not self.question.looks_ahead:
-            may_be_whole &= timeline.period_mask(self.question.period)
+        if self.question.is_only_about_period:
+            may_be_whole &= timeline.days_mask(self.question.period, self.time_zone)
         guesses = rank_guesses(
             candidates,
             may_guess,
-            self.guess_tokens,
+            tokens,
             looks_ahead=self.question.looks_ahead,
             shows_private=self.shows_private,
         )
         best = next((each for each in selection.matches if each.reason == "match" and may_be_whole[each.row]), None)
-        revision = select_revision(best, timeline, may_be_whole) if best and self.guess_tokens else []
+        revision = select_revision(best, timeline, may_be_whole) if best and tokens else []
         return selection._replace(
             long_answers=add_neighbours(rank_long_answers(candidates, may_be_whole), timeline, is_eligible),
             guesses=add_neighbours([*revision, *guesses], timeline, is_eligible),
@@ -185,20 +205,21 @@ class MemorySelector(NamedTuple):
     def _list_expected_keys(self, rows: Iterable[int], timeline: Timeline) -> list[MessageKey]:
         """Return no more than it takes to exceed the budget. A notice must not tell of a private message."""
         flags = timeline.frame.exchange_flags
-        hidden = OFF_THE_RECORD if self.shows_private else OFF_THE_RECORD | IS_PRIVATE
-        visible = (row for row in rows if not flags.item(row) & hidden)
+        visible = (row for row in rows if not flags.item(row) & self._hidden_flags)
         return list(map(timeline.find_key, islice(visible, self.max_tokens // SPEAKER_TOKENS + 1)))
 
-    def _select_matches(self, candidates: RankedCandidates) -> tuple[dict[int, SelectedRow], Sequence[int]]:
-        """Return the matches and the messages around them by their rows, the most important first.
-
-        Return also the rows that a list or a total needs: all clear matches, and all of the question's period.
-        """
-        timeline = candidates.timeline
+    def _select_matches(self, candidates: RankedCandidates) -> tuple[dict[int, SelectedRow], _ExpectedRows]:
+        """Return the matches and the messages around them by their rows, the most important first."""
+        timeline, question = candidates.timeline, self.question
         is_user_row = candidates.by_user & timeline.readable_mask(self.own_sessions)
         is_user_row[[each.row for each in candidates.ranked if each.repeats_query]] = False
         found = self._find_matches(candidates)
         clear_rows = self._find_clear_rows(found, candidates)
+        period_rows, withheld_rows = self._list_period_rows(candidates, is_user_row)
+        if period_rows and question.is_only_about_period:
+            within = timeline.loose_period_mask(question.period)
+            clear_rows = {row for row in clear_rows if within[row]}
+            found = [match for match in found if match.row in clear_rows or match.fit >= CONFIDENT_FIT]
         matches = [match for match in found if match.rank <= self.matches_max]
         further = [
             SelectedRow(match.row, "match", None, LONG_CHARACTERS, is_clear=True)
@@ -206,35 +227,57 @@ class MemorySelector(NamedTuple):
             if match.rank > self.matches_max and match.row in clear_rows
         ]
         further_max = max(self.clear_matches_max - self.matches_max, 0)
-        by_time: Sequence[SelectedRow] = ()
-        period_rows: Sequence[int] = ()
-        if period := self.question.period:
-            within = timeline.period_mask(period)
-            period_rows = timeline.interleave_episodes(
-                self._narrow_to_subject(candidates, matches, is_user_row & within)
-            )
-            by_time = self._select_from_period(candidates, period_rows)
-            if by_time and self.question.is_only_about_period and all(span.end_ms <= self.now_ms for span in period):
-                # A row from the day after may stand for the repeats within the period.
-                is_kept = within | (timeline.loose_period_mask(period) & timeline.frame.may_have_repeats)
-                matches = [match for match in matches if is_kept[match.row] or match.fit >= CONFIDENT_FIT]
-        elif self.question.may_resume and not self._has_confident_match(candidates):
-            by_time = self._select_from_previous_conversation(timeline, is_user_row & ~timeline.is_shared)
-        # Beside clear matches of the question's subject, the other messages of its period are mere fillers.
-        has_subject = self.question.period_subject is not None and len(clear_rows) > LEADING_RANKS
-        selected = self._expand_matches(matches, () if has_subject else by_time, candidates, is_user_row)
+        previous: Sequence[SelectedRow] = ()
+        if question.may_resume and not self._has_confident_match(candidates):
+            previous = self._select_from_previous_conversation(timeline, is_user_row & ~timeline.is_shared)
+        if question.period:  # where room is short, those of other times give way
+            matches = sorted(matches, key=lambda match: match.row not in clear_rows)
+        selected = self._expand_matches(matches, previous, candidates, is_user_row)
         selected |= {each.row: each for each in further[:further_max]}
+        by_time = period_rows if period_rows and self._takes_period(period_rows, found) else ()
+        for each in select_period(candidates, by_time, self.max_tokens, self.guess_tokens):
+            if each.row not in candidates.conversation and (
+                each.row not in selected or selected[each.row].is_mere_neighbour
+            ):
+                selected.pop(each.row, None)
+                selected[each.row] = each
         selected |= {
-            each.row: each for each in by_time if each.row not in selected and each.row not in candidates.conversation
+            row: SelectedRow(row, "time", None, LONG_CHARACTERS) for row in withheld_rows if row not in selected
         }
         for row in clear_rows & selected.keys():
             selected[row] = replace(selected[row], is_clear=True)
-        return selected, [*sorted(clear_rows.difference(period_rows)), *period_rows]
+        return selected, _ExpectedRows(sorted(clear_rows.difference(period_rows or ())), period_rows)
+
+    def _list_period_rows(
+        self, candidates: RankedCandidates, is_user_row: Booleans
+    ) -> tuple[Sequence[int] | None, Sequence[int]]:
+        """Return the user's rows of the question's period in the order in which they get room, or None without one.
+
+        Return apart those that admission will withhold: they are only reported, and take nobody's turn.
+        """
+        if not (self.question.period and is_user_row.any()):
+            return None, ()
+        timeline = candidates.timeline
+        within = is_user_row & timeline.days_mask(self.question.period, self.time_zone)
+        is_hidden = timeline.frame.exchange_flags & self._hidden_flags != 0
+        return order_period(candidates, within & ~is_hidden), np.flatnonzero(within & is_hidden)[
+            -REPORTED_MAX:
+        ].tolist()
+
+    def _takes_period(self, rows: Sequence[int], matches: Sequence[RelevantMatch]) -> bool:
+        """A prompt with guesses always does. Other callers would get the small talk of a month beside its three runs."""
+        if self.is_prompt and self.guess_tokens:
+            return True
+        is_about_world = self.question.looks_ahead and not self.question.is_personal
+        within = set(rows)
+        fits = [match.fit for match in matches if match.row in within and match.fit >= SUBJECT_FIT]
+        has_subject = len(fits) > 1 or max(fits, default=0.0) >= CONFIDENT_FIT
+        return not (is_about_world or has_subject)
 
     def _expand_matches(
         self,
         matches: Sequence[RelevantMatch],
-        by_time: Sequence[SelectedRow],
+        previous: Sequence[SelectedRow],
         candidates: RankedCandidates,
         is_user_row: Booleans,
     ) -> dict[int, SelectedRow]:
@@ -248,7 +291,7 @@ class MemorySelector(NamedTuple):
         for each in chain(
             *exchanges[:leading],
             _select_updates_to_conversation(matches[:leading], candidates, is_user_row),
-            by_time,
+            previous,
             *exchanges[leading:],
         ):
             is_new = each.row not in selected or (selected[each.row].is_mere_neighbour and not each.is_mere_neighbour)
@@ -321,40 +364,6 @@ class MemorySelector(NamedTuple):
             each.fit >= CONFIDENT_FIT and not each.repeats_query and each.row not in candidates.conversation
             for each in candidates.ranked
         )
-
-    def _narrow_to_subject(
-        self, candidates: RankedCandidates, matches: Sequence[RelevantMatch], marked: Booleans
-    ) -> Booleans:
-        """Return those of the marked rows that have the word for the question's subject, if they match well; else all of them.
-
-        "What were we working on?" has no subject, although somebody may have used its verb. So only short statements count, of which
-        the word is a main part, and one of them is not enough unless it is a confident match.
-        """
-        term = candidates.query.terms.get(self.question.period_subject or "")
-        if term is None:
-            return marked
-        postings, on_subject = candidates.scope.postings, np.zeros_like(marked)
-        on_subject[postings.rows[postings.slots == candidates.scope.slot_by_term[term]]] = True
-        on_subject &= marked
-        timeline = candidates.timeline
-        fits = [
-            fit
-            for row, fit, _, _ in matches
-            if on_subject[row]
-            and fit >= SUBJECT_FIT
-            and timeline.term_count(row) <= SUBJECT_TERMS_MAX
-            and not timeline.is_question(row)
-        ]
-        return on_subject if len(fits) > 1 or max(fits, default=0.0) >= CONFIDENT_FIT else marked
-
-    def _select_from_period(self, candidates: RankedCandidates, rows: Sequence[int]) -> Sequence[SelectedRow]:
-        timeline = candidates.timeline
-        rows = rows[: max(PERIOD_MESSAGES_MIN, self.max_tokens // PERIOD_MESSAGE_TOKENS)]
-        selected = [SelectedRow(row, "time", None, LONG_CHARACTERS) for row in rows]
-        if len(rows) > PERIOD_ANSWERS_MAX and not candidates.is_about_assistant:
-            return selected
-        answers = [(timeline.find_answer(row), row) for row in rows]
-        return selected + [SelectedRow(answer, "answer", row, SHORT_CHARACTERS) for answer, row in answers if answer]
 
     def _select_from_previous_conversation(self, timeline: Timeline, is_user_row: Booleans) -> Sequence[SelectedRow]:
         if self.session_key is not None:
@@ -455,6 +464,8 @@ def _needs_follow_up(match: RelevantMatch, surplus: float, follow_up: int, timel
     """Return whether a match brings the user's next message."""
     if timeline.frame.turns.is_reply[follow_up]:  # another person's turn, which is ranked with this one already
         return match.rank == 1 and surplus >= FOLLOW_UP_MARGIN
+    if is_log_entry_like(timeline.frame, follow_up, match.row):
+        return False
     if timeline.is_question(follow_up):
         return surplus >= QUESTION_MARGIN
     if surplus >= FOLLOW_UP_MARGIN or (match.rank <= LEADING_RANKS and match.fit >= SUBJECT_FIT):

@@ -1,6 +1,6 @@
 """The search query of a context: the client's or the user's last message, with the turns before it if it is a short answer. Pure.
 
-A question about a period that the lexicon has translated gets that period's messages, and also the usual guesses.
+In doubt, a time only adds: any request gets the past period that it names, and only a question for nothing else loses other memories.
 """
 
 import math
@@ -13,9 +13,7 @@ from typing import Final, NamedTuple
 from engram.projections.primary.rows import MessageRow
 from engram.projections.primary.speaker_role import has_user_text, speaker_role, visible_text
 from engram.recall.context.layout.find_question import find_question_span
-from engram.recall.text import date_parsing, query_cues
-from engram.recall.text.date_parsing import TimeSpan
-from engram.recall.text.date_translation import translate_weekdays
+from engram.recall.text import query_cues
 from engram.recall.text.first_person import has_first_person, is_about_addressee, is_about_author, remove_whole_person
 from engram.recall.text.questions import has_question_clause
 from engram.recall.text.requests import asks_for_something
@@ -32,8 +30,8 @@ from engram.recall.text.small_talk import (
 )
 from engram.recall.text.terms import split_words
 from engram.recall.text.text_cache import cache_by_text
-from engram.recall.text.translation import has_non_latin_letters
-from engram.util.clock import DAY_MS
+from engram.recall.text.times.parsing import ParsedTimes, TimeSpan, parse_times
+from engram.recall.text.translation import is_foreign
 
 EDGE_CHARACTERS: Final = 4_096
 """A message can be a whole document. Then the query is the question found in it, and this much of its beginning and of its end."""
@@ -62,17 +60,6 @@ KEYWORD_SPECIFICITY_MIN: Final = 1.5
 EARLY_MESSAGES: Final = 12
 """A conversation with more messages does not resume the previous one."""
 
-LONG_PERIOD_MS: Final = 14 * DAY_MS
-"""A sample of a longer period seldom has the subject of a question: "where have I travelled this year?"."""
-
-PERIOD_WORDS_MIN: Final = 4
-"""A shorter message with a time, unless it is a question, answers one: "on friday please"."""
-
-_ASKS_WHAT_HAPPENED: Final = re.compile(
-    r"(?i)\bdid (?:i|we|you)(?: (?!(?:for|to|i|we|is|was)\b)\w++){1,4}? (?:on|in|over|today|this)\b"
-)
-"""As in "What did I say today?". "What did I plan for today?" needs what was said earlier."""
-
 _SENTENCE_END: Final = re.compile(r"(?<=[^\W\d]{4}[.!?]) |(?<=\?) |(?<=[。\uff01\uff1f])")
 """Not after a number or a short form, which may be a part of a date: "7. Mai", "Sep. 3"."""
 
@@ -90,26 +77,19 @@ class ContextQuery(NamedTuple):
     includes_previous_turns: bool = False
     """Whether it is a short answer with the turns before it."""
     period: Sequence[TimeSpan] = ()
-    """The times that it names, if it is about little else."""
+    """The times that it names, as far as they have begun."""
+    is_only_about_period: bool = False
+    """Whether it asks for nothing but what was said then, so that guesses and weak matches can be left out."""
+    looks_ahead: bool = False
+    """Whether it names a time that may be to come, for which something may have been planned."""
     may_resume: bool = False
     """Whether it may resume the user's previous conversation."""
     is_profile_question: bool = False
     """Whether it asks about the user, with no word to search for: "What do you know about me?"."""
-    period_subject: str | None = None
-    """With `period`: the rarest of its other words, if that may name a subject."""
-    looks_ahead: bool = False
-    """With `period`: whether it may ask for more than what was said then, such as a plan for that time."""
     is_mere_reply: bool = False
     """Whether it only agrees or chooses: "Yes, do it"."""
     offer: str = ""
     """With `is_mere_reply`: the assistant's question that it answers."""
-    is_period_translated: bool = False
-    """With `period`: whether it was read word by word, without its tense. It then only adds messages."""
-
-    @property
-    def is_only_about_period(self) -> bool:
-        """Whether weak matches from outside its `period` can be left out."""
-        return bool(self.period) and not self.is_period_translated
 
     @property
     def may_ask_for_all(self) -> bool:
@@ -126,18 +106,16 @@ class ContextQuery(NamedTuple):
             or any(map(_may_ask_for_memories, _SENTENCE_END.split(self.own_text)))
         )
 
-    def takes_guesses(self, *, in_full: bool) -> bool:
-        """Return False for small talk, and unless `in_full` for a question about the past. An "ok" that answers is no small talk."""
-        is_about_period = self.period and not (self.looks_ahead or in_full)
-        return not (
-            is_about_period or is_pleasantry(self.text) or resembles_small_talk(self.own_text, with_addressee=True)
-        )
+    @property
+    def takes_guesses(self) -> bool:
+        """False for small talk. An "ok" that answers is none."""
+        return not (is_pleasantry(self.text) or resembles_small_talk(self.own_text, with_addressee=True))
 
 
 class _QueriedPeriod(NamedTuple):
     spans: Sequence[TimeSpan] = ()
-    subject: str | None = None
-    is_translated: bool = False
+    is_whole_question: bool = False
+    looks_ahead: bool = False
 
 
 def build_context_query(
@@ -158,12 +136,13 @@ def build_context_query(
     is_about_writer, is_reply = is_about_author(text), is_mere_reply(text)
     is_keywords = question_message is None and len(text.split(maxsplit=KEYWORDS_MAX)) <= KEYWORDS_MAX
     period = _find_queried_period(text, now_ms, time_zone, is_query=question_message is None)
-    is_only_period = bool(period.spans) and not period.is_translated
     conversation = (*messages, *before)
     names_subject = _names_subject(text)
     is_search = is_keywords or (question_message is None and messages and not is_about_addressee(text))  # and no turn
-    turns = () if is_only_period or (is_search and names_subject) else _collect_previous_turns(text, conversation)
-    is_early = not (period.spans or is_pleasantry(text)) and all(
+    turns = (
+        () if period.is_whole_question or (is_search and names_subject) else _collect_previous_turns(text, conversation)
+    )
+    is_early = not (period.spans or period.looks_ahead or is_pleasantry(text)) and all(
         message.ordinal < EARLY_MESSAGES for message in conversation
     )
     is_opening = is_early and not any(_has_subject(each, text) for each in conversation)
@@ -182,10 +161,9 @@ def build_context_query(
         is_personal=is_keywords or is_about_writer or any(map(_is_about_user, turns)),
         includes_previous_turns=bool(turns),
         period=period.spans,
+        is_only_about_period=period.is_whole_question,
+        looks_ahead=period.looks_ahead,
         may_resume=may_resume and not (is_reply and not turns),
-        period_subject=period.subject,
-        looks_ahead=period.is_translated or (is_only_period and _looks_ahead(text, period.spans, now_ms)),
-        is_period_translated=period.is_translated,
         is_mere_reply=is_reply,
         offer=_find_offer(turns) if is_reply else "",
     )
@@ -257,53 +235,31 @@ def _is_vague(text: str, specificity_score: float) -> bool:
 
 
 def _find_queried_period(text: str, now_ms: int, time_zone: tzinfo, *, is_query: bool) -> _QueriedPeriod:
-    """Return the times of the first sentence that asks about little else than a time, and the word for its subject."""
-    for sentence in _SENTENCE_END.split(text) if len(text) <= CHARACTERS_MAX else ():
-        parsed = date_parsing.parse_times_loosely(sentence, now_ms, time_zone)
-        if parsed.spans and _is_about_period(sentence, parsed, now_ms, is_query=is_query):
-            word = max(split_words(parsed.rest), key=compute_specificity, default="")
-            # "What did I tell you yesterday?" asks for the whole conversation, whatever its verb is.
-            subject = word if compute_specificity(word) and not is_about_addressee(sentence) else None
-            return _QueriedPeriod(parsed.spans, subject, is_translated=has_non_latin_letters(sentence))
-        if translate_roughly(text) and (spans := _find_period_in_translation(sentence, now_ms, time_zone)):
-            return _QueriedPeriod(spans, is_translated=True)
-    return _QueriedPeriod()
+    """Return the times that a request names. In a pasted text, only those of its question count."""
+    request = text
+    if len(text) > CHARACTERS_MAX:
+        place = find_question_span(text)
+        request = "" if place is None else text[place.start : place.end]
+    parsed = parse_times(request, now_ms, time_zone, is_loose=True)
+    if not parsed.spans or (not is_query and _is_report(request, parsed)):
+        return _QueriedPeriod()
+    spans = [span for span in parsed.spans if span.start_ms <= now_ms]
+    specificity_score = compute_specificity(translate_roughly(parsed.rest) or parsed.rest)
+    is_bare = request == text and specificity_score < VAGUE_SPECIFICITY_MAX
+    # "Order the same as yesterday" needs the allergy, and a mere "yesterday" answers something.
+    is_asked = has_question_clause(text) or (not specificity_score and (is_query or query_cues.is_question(text)))
+    is_past = parsed.is_certain and not parsed.may_be_coming
+    return _QueriedPeriod(spans, is_bare and is_asked and is_past, looks_ahead=is_bare and parsed.may_be_coming)
 
 
-def _find_period_in_translation(sentence: str, now_ms: int, time_zone: tzinfo) -> Sequence[TimeSpan]:
-    parsed = date_parsing.parse_times(sentence, now_ms, time_zone)
-    if not parsed.spans:
-        parsed = date_parsing.parse_times_loosely(translate_weekdays(sentence.lower()), now_ms, time_zone)
-    if not (parsed.spans and has_question_clause(sentence)):
-        return ()
-    parsed = parsed._replace(rest=translate_roughly(parsed.rest) or parsed.rest)
-    return parsed.spans if _is_about_period(f"{sentence}?", parsed, now_ms, is_query=True) else ()
-
-
-def _looks_ahead(text: str, period: Sequence[TimeSpan], now_ms: int) -> bool:
-    """In doubt it does: that only adds guesses."""
-    if any(span.end_ms > now_ms for span in period) or date_parsing.may_be_coming(text):
-        return _ASKS_WHAT_HAPPENED.search(text) is None
-    others = [each for each in _SENTENCE_END.split(text) if not date_parsing.may_mention_time(each)]
-    return any(compute_specificity(each) >= SUBJECTLESS_SPECIFICITY_MAX for each in others)  # it asks for more
-
-
-def _is_about_period(text: str, parsed: date_parsing.ParsedTimes, now_ms: int, *, is_query: bool) -> bool:
-    specificity_score, is_question = compute_specificity(parsed.rest), query_cues.is_question(text)
-    is_long = any(span.end_ms - span.start_ms > LONG_PERIOD_MS for span in parsed.spans)
-    text_words = split_words(text)
-    is_answer = not is_query and len(text_words) < PERIOD_WORDS_MIN
-    is_statement = not is_question and (is_answer or has_first_person(text_words[:1]))
-    if is_statement or specificity_score >= (SUBJECTLESS_SPECIFICITY_MAX if is_long else VAGUE_SPECIFICITY_MAX):
+def _is_report(text: str, parsed: ParsedTimes) -> bool:
+    """Return whether a text plainly asks for nothing: "I ran yesterday", "Ran 5 km today"."""
+    sentences = _SENTENCE_END.split(text)
+    if any(asks_for_something(each) or has_question_clause(each) for each in sentences):
         return False
-    if not specificity_score or is_about_author(text):
-        return True
-    # "On Friday" and "today" are mostly said of plans and of the world: "book a table for Friday", "what is the weather today?".
-    if date_parsing.has_ambiguous_weekday(text) and not (
-        is_question and specificity_score < SUBJECTLESS_SPECIFICITY_MAX
-    ):
-        return False
-    return all(span.end_ms <= now_ms for span in parsed.spans)
+    return (parsed.may_be_coming and bool(parsed.days)) or (
+        has_first_person(split_words(parsed.rest)[:1]) and not is_foreign(text)
+    )
 
 
 def _collect_previous_turns(text: str, messages: Sequence[MessageRow]) -> Sequence[MessageRow]:

@@ -6,6 +6,7 @@ only those to the same question, and repeated tool calls and system messages sta
 """
 
 from collections.abc import Collection, Mapping, Sequence
+from datetime import tzinfo
 
 from msgspec.structs import replace
 
@@ -20,6 +21,7 @@ def add_repeats(
     own_sessions: Collection[int],
     clear_tokens: int,
     other_tokens: int,
+    time_zone: tzinfo,
 ) -> Selection[SelectedRow]:
     """Return a selection with its repeats. Those of clear matches, and the others, are read for so many tokens."""
     timeline = candidates.timeline
@@ -45,7 +47,7 @@ def add_repeats(
             remaining_tokens[lead.is_clear] -= least_tokens
             rows = group.tolist()
         keys = list(map(timeline.find_key, rows))
-        group_by_lead[lead.row] = RepeatGroup(timeline.frame.whens_ms[group].tolist(), keys)
+        group_by_lead[lead.row] = RepeatGroup(timeline.list_local_times_ms(group, time_zone), keys)
         repeats += [SelectedRow(row, lead.reason, None, lead.characters_max, lead.fit) for row in rows]
 
     # The guesses have a ranking of their own, in which another row may lead a match's group.

@@ -4,11 +4,13 @@ import re
 from calendar import monthrange
 from collections.abc import Mapping
 from contextlib import suppress
-from datetime import date
+from datetime import date, tzinfo
 from typing import Final, NamedTuple
 
 from engram.projections.primary.text_scan import compile_exact
 from engram.recall.prompt.look_ups.definition import PARAMETERS
+from engram.recall.text.times.parsing import TimeSpan
+from engram.util.time_zones import find_day_end_ms, find_day_start_ms
 
 TEXT_CHARACTERS_MAX: Final = 1_000
 EXACT_CHARACTERS_MAX: Final = 200
@@ -75,6 +77,12 @@ class LookUp(NamedTuple):
     def is_only_for_files(self) -> bool:
         """Whether it needs nothing but passages, given that it reads no message."""
         return bool(self.read) or self.speaker == FILE_SPEAKER
+
+    def find_span(self, time_zone: tzinfo) -> TimeSpan:
+        """Return the time of its days; all time if it has none."""
+        return TimeSpan(
+            find_day_start_ms(self.since or date.min, time_zone), find_day_end_ms(self.until or date.max, time_zone)
+        )
 
     def has_hours(self, today: date) -> bool:
         """Return whether each line gets its time of day: it reads, or is limited to one or two days."""

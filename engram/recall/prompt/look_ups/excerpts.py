@@ -28,7 +28,7 @@ def cut_around(text: str, positions: Sequence[int], length: int) -> str:
         stop = _find_cut(text, max(start + length, position + length // 2))
         if start > end + WORD_CHARACTERS_MAX:
             pieces.append(f" {SHORT_OMISSION_MARK} ")
-            end = max(_find_cut(text, start), end)
+            end = max(_find_word_start(text, start), end)
         pieces.append(text[end:stop].rstrip())
         end += len(pieces[-1])
     return "".join(pieces).strip() + (f" {SHORT_OMISSION_MARK}" if text[end:].strip() else "")
@@ -80,5 +80,9 @@ def _find_cut(text: str, position: int) -> int:
     """Return the start of the word or value at a position; near the end of the text, that end."""
     if position + WORD_CHARACTERS_MAX > len(text):
         return len(text)
+    return _find_word_start(text, position)
+
+
+def _find_word_start(text: str, position: int) -> int:
     space = max(text.rfind(each, max(position - WORD_CHARACTERS_MAX, 0), position) for each in " \n")
     return find_split_value(text, position if space < 0 else space + 1).start

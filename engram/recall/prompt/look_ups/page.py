@@ -192,7 +192,7 @@ class Page:
     def format_time(self, message: MessageRow) -> str:
         """Return the day and the time of day of a message."""
         day = render.format_message_date(message, self._time_zone)
-        return f"{day} {render.format_time_of_day(message.when_ms, self._time_zone)}"
+        return f"{day} {render.format_message_hour(message, self._time_zone)}"
 
     def render(self) -> Result:
         """Return the result. Its lines have the tags of the memory block, so a model's copy of them is not recalled."""
@@ -254,7 +254,7 @@ class Page:
         """Return the day of a message, and its time of day if that is shown."""
         day = render.format_message_date(hit.message, self._time_zone)
         if render.has_hour(hit.message, self._hours_from_ms):
-            return day, render.format_time_of_day(hit.message.when_ms, self._time_zone)
+            return day, render.format_message_hour(hit.message, self._time_zone)
         return day, ""
 
     def _render_part(self, part: _Part) -> tuple[list[str], list[Item]]:

@@ -1,7 +1,7 @@
 """Finds the passages of files that a look-up asks for, admits them, and writes them into its result. Pure."""
 
 from collections.abc import Iterator, Sequence
-from datetime import UTC, date
+from datetime import UTC
 from itertools import chain, zip_longest
 from typing import Final, NamedTuple
 
@@ -22,8 +22,7 @@ from engram.recall.prompt.look_ups.excerpts import BRIEF_CHARACTERS, cut_around,
 from engram.recall.prompt.look_ups.page import Page
 from engram.recall.prompt.look_ups.selection import COUNTED_MAX
 from engram.recall.search_types import Passage
-from engram.recall.text.date_parsing import TimeSpan
-from engram.util.time_zones import find_day_end_ms, find_day_start_ms
+from engram.recall.text.times.parsing import TimeSpan
 
 DOUBTFUL_MAX: Final = 1
 """Guessed passages beside messages, unless a model finds the files related to the query."""
@@ -52,7 +51,7 @@ def find_days(look_up: LookUp) -> TimeSpan | None:
     """Return the period of a look-up as the dates of files have it."""
     if not look_up.has_days:
         return None
-    return TimeSpan(find_day_start_ms(look_up.since or date.min, UTC), find_day_end_ms(look_up.until or date.max, UTC))
+    return look_up.find_span(UTC)
 
 
 def list_ranked(selection: PassageSelection, look_up: LookUp, *, has_guesses: bool) -> FoundPassages:

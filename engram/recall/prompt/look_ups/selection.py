@@ -24,7 +24,6 @@ from engram.recall.ranking.rank import Booleans, Floats, Numbers, select_distinc
 from engram.recall.ranking.relevance_score import compute_shared_rarity, compute_speaker_penalties, mark_matching_rows
 from engram.recall.ranking.timeline import Timeline
 from engram.recall.text.query_cues import identify_speaker
-from engram.util.time_zones import find_day_end_ms, find_day_start_ms
 
 COUNTED_MAX: Final = 5_000
 COUNTED_TERMS_MAX: Final = 1_000_000
@@ -118,10 +117,8 @@ class SearchSelector:
         marked = _mark(timeline, self.with_exact) if look_up.exact else np.ones_like(timeline.by_user)
         if look_up.chat:
             marked &= timeline.session_mask([look_up.chat])
-        if look_up.since:
-            marked &= timeline.frame.whens_ms >= find_day_start_ms(look_up.since, self.time_zone)
-        if look_up.until:
-            marked &= timeline.frame.whens_ms < find_day_end_ms(look_up.until, self.time_zone)
+        if look_up.has_days:
+            marked &= timeline.days_mask([look_up.find_span(self.time_zone)], self.time_zone)
         return marked
 
     def _order_by_time(self, timeline: Timeline, rows: Numbers) -> Numbers:

@@ -8,7 +8,7 @@ from typing import Final
 from engram.chat_formats.block_copies import TIME_NOTE_START
 from engram.projections.primary.rows import MessageRow
 from engram.projections.primary.speaker_role import has_user_text, visible_text
-from engram.recall.context.layout.render import format_date, format_time_of_day, has_hour
+from engram.recall.context.layout.render import format_date, format_offset, format_time_of_day, has_hour
 from engram.recall.index.session import EPISODE_GAP_MS
 from engram.util.time_zones import to_local_ms
 
@@ -40,10 +40,7 @@ def format_start_notice(start_ms: int, time_zone: tzinfo) -> str:
 
 def _format_with_zone(at_ms: int, time_zone: tzinfo) -> str:
     """The zone may not be the user's, so it is named."""
-    zone = "UTC"
-    if offset_ms := to_local_ms(at_ms, time_zone) - at_ms:
-        zone += ("+" if offset_ms > 0 else "-") + format_time_of_day(abs(offset_ms))
-    return f"{format_time_of_day(at_ms, time_zone)} {zone}"
+    return f"{format_time_of_day(at_ms, time_zone)} {format_offset(to_local_ms(at_ms, time_zone) - at_ms)}"
 
 
 def _quote_beginning(text: str) -> str:

@@ -82,7 +82,7 @@ def _is_first_turn(inputs: ContextInputs) -> bool:
 
 def _is_small_talk(inputs: ContextInputs) -> bool:
     """Return whether the chat has had nothing else so far."""
-    has_request = inputs.question is not None and inputs.question.takes_guesses(in_full=True)
+    has_request = inputs.question is not None and inputs.question.takes_guesses
     return inputs.is_greeting or (not has_request and _is_first_turn(inputs))
 
 

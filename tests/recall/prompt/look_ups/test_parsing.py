@@ -104,6 +104,13 @@ def test_an_excerpt_splits_no_value_and_marks_what_it_lacks(text, positions, len
     assert 0 < TOKENS.count(text[:end]) <= length
 
 
+@given(TEXTS, st.integers(0, 2_000), st.integers(50, 400), st.sampled_from(["", ".", " in all."]))
+def test_an_excerpt_has_the_place_for_which_it_was_cut(text, position, length, ending):
+    before, after = text[: position % len(text)], text[position % len(text) :]
+    for whole in (f"{before}. It cost ¤40 {after}", f"{text}. It cost ¤40{ending}"):
+        assert "¤40" in cut_around(whole, [whole.index("¤")], length)
+
+
 def test_an_excerpt_goes_back_to_the_start_of_its_sentence():
     order = "Never, whatever the others may tell you about it, give the dog chocolate."
     text = f"{'It rained all day. ' * 20}{order}{' It rained all night.' * 20}"

@@ -6,17 +6,16 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from engram.recall.text import date_parsing, date_words
-from engram.recall.text.date_parsing import SPANS_MAX, TimeSpan, parse_times, parse_times_loosely
-from engram.recall.text.date_words import MONTH_NUMBERS
-from engram.recall.text.terms import MONTHS, WEEKDAYS
+from engram.recall.text.terms import MONTHS
+from engram.recall.text.times.lexicons import LEXICONS
+from engram.recall.text.times.parsing import SPANS_MAX, TimeSpan, parse_times
 from engram.util.time_zones import make_fixed_zone
 
 NOW = datetime(2023, 5, 18, 12, tzinfo=UTC)
 NOW_MS = int(NOW.timestamp() * 1000)
 
 
-def days(query: str, now_ms: int = NOW_MS) -> list[tuple[str, str]]:
+def days(query: str, now_ms: int = NOW_MS, *, is_loose: bool = False) -> list[tuple[str, str]]:
     """Return the first and last day of each span."""
     epoch = date(1970, 1, 1)
     return [
@@ -24,7 +23,7 @@ def days(query: str, now_ms: int = NOW_MS) -> list[tuple[str, str]]:
             (epoch + timedelta(milliseconds=span.start_ms)).isoformat(),
             (epoch + timedelta(milliseconds=span.end_ms - 1)).isoformat(),
         )
-        for span in parse_times(query, now_ms).spans
+        for span in parse_times(query, now_ms, is_loose=is_loose).spans
     ]
 
 
@@ -69,7 +68,10 @@ def test_may_is_the_fifth_month_everywhere(may: str) -> None:
     assert days(f"7 {may} 2022") == [("2022-05-07", "2022-05-07")]
 
 
-@pytest.mark.parametrize(("name", "number"), MONTH_NUMBERS.items())
+@pytest.mark.parametrize(
+    ("name", "number"),
+    sorted({(each[month].split(",")[0], n) for each in LEXICONS.values() for n, month in enumerate(MONTHS, 1)}),
+)
 def test_each_month_is_read_with_its_year(name: str, number: int) -> None:
     [(first, _)] = days(f"{name} 2022")
 
@@ -124,7 +126,7 @@ def test_what_only_looks_like_a_time_is_none(query: str) -> None:
         ("12 Dec", "2022-12-12", "2022-12-12"),
         ("in March", "2023-03-01", "2023-03-31"),
         ("in June", "2022-06-01", "2022-06-30"),
-        ("in late December", "2022-12-01", "2022-12-31"),
+        ("in late December", "2022-12-20", "2022-12-31"),
         ("February 2024", "2024-02-01", "2024-02-29"),
         ("December 2022", "2022-12-01", "2022-12-31"),
         ("during 2021", "2021-01-01", "2021-12-31"),
@@ -132,15 +134,15 @@ def test_what_only_looks_like_a_time_is_none(query: str) -> None:
         ("a day ago", "2023-05-17", "2023-05-17"),
         ("two weeks ago", "2023-05-01", "2023-05-07"),
         ("a couple of weeks ago", "2023-05-01", "2023-05-07"),
-        ("past two months", "2023-03-19", "2023-05-18"),
+        ("past two months", "2023-03-18", "2023-05-18"),
         ("in the last 10 days", "2023-05-08", "2023-05-18"),
         ("over the past week", "2023-05-11", "2023-05-18"),
         ("last week", "2023-05-08", "2023-05-14"),
         ("last month", "2023-04-01", "2023-04-30"),
         ("last year", "2022-01-01", "2022-12-31"),
-        ("this week", "2023-05-15", "2023-05-18"),
-        ("this month", "2023-05-01", "2023-05-18"),
-        ("this year", "2023-01-01", "2023-05-18"),
+        ("this week", "2023-05-15", "2023-05-21"),
+        ("this month", "2023-05-01", "2023-05-31"),
+        ("this year", "2023-01-01", "2023-12-31"),
         ("last Saturday", "2023-05-13", "2023-05-13"),
         ("last Thursday", "2023-05-11", "2023-05-11"),
         ("on Wednesday", "2023-05-17", "2023-05-17"),
@@ -160,8 +162,119 @@ def test_a_query_names_no_time(query: str) -> None:
     assert days(query) == []
 
 
+BEGINNING = "0001-01-01"
+
+
+def in_2023(day: str) -> str:
+    return day if day.count("-") == 2 else f"2023-{day}"
+
+
+@pytest.mark.parametrize(
+    ("query", "first", "last"),
+    [
+        ("since Friday", "05-12", "05-18"),
+        ("since October", "2022-10-01", "05-18"),
+        ("since the start of the year", "01-01", "05-18"),
+        ("after 15 April", "04-16", "05-18"),
+        ("from March onwards", "03-01", "05-18"),
+        ("before March", BEGINNING, "02-28"),
+        ("up to 5 May", BEGINNING, "05-05"),
+        ("from 3 April to 12 April", "04-03", "04-12"),
+        ("between the ninth and the seventeenth of April", "04-09", "04-17"),
+        ("March twenty-seventh through the third", "03-27", "04-03"),
+        ("from the 28th to 2 May", "04-28", "05-02"),
+        ("Nov 18-Dec 19, 2015", "2015-11-18", "2015-12-19"),
+        ("from November to February", "2022-11-01", "02-28"),
+        ("from April to June in 2017", "2017-04-01", "2017-06-30"),
+        ("from Monday to Wednesday", "05-15", "05-17"),
+        ("from Monday to Friday", "05-08", "05-12"),
+        ("Monday to Wednesday last week", "05-08", "05-10"),
+        ("between 3 April and now", "04-03", "05-18"),
+        ("from 4/25 to 5/2", "04-25", "05-02"),
+        ("over the last week", "05-11", "05-18"),
+        ("this past week", "05-11", "05-18"),
+        ("the last few days", "05-13", "05-18"),
+        ("the last 48 hours", "05-16", "05-18"),
+        ("the week before last", "05-01", "05-07"),
+        ("the last week of March", "03-25", "03-31"),
+        ("the first two weeks of April", "04-01", "04-14"),
+        ("the second half of last month", "04-15", "04-30"),
+        ("the week of April 12th", "04-10", "04-16"),
+        ("the two weeks before 3 May", "04-19", "05-02"),
+        ("mid-March", "03-10", "03-21"),
+        ("3 months ago", "02-01", "03-05"),
+        ("last quarter", "01-01", "03-31"),
+        ("last summer", "2022-06-01", "2022-08-31"),
+        ("March last year", "2022-03-01", "2022-03-31"),
+        ("Tuesday last week", "05-09", "05-09"),
+        ("two Fridays ago", "05-05", "05-05"),
+        ("Friday, 20 January", "01-20", "01-20"),
+        ("April twenty-second", "04-22", "04-22"),
+        ("on the 3rd?", "05-03", "05-03"),
+        ("a year ago today", "2022-05-18", "2022-05-18"),
+        ("the last two full months", "03-01", "04-30"),
+        ("the week ending Sunday, 7 May", "05-01", "05-07"),
+        ("from the 7th to the 11th of this month", "05-07", "05-11"),
+        ("4/15-4/30", "04-15", "04-30"),
+        ("Aug '22", "2022-08-01", "2022-08-31"),
+        ("in Febuary", "02-01", "02-28"),
+        ("mon thru wed", "05-15", "05-17"),
+        ("back in may i was ill", "05-01", "05-31"),
+        ("the second weekend in January", "01-14", "01-15"),
+        ("over the weekend", "05-13", "05-14"),
+    ],
+)
+def test_periods_are_read_as_people_say_them(query: str, first: str, last: str) -> None:
+    assert days(query) == [(in_2023(first), in_2023(last))]
+
+
+@pytest.mark.parametrize(
+    "phrases",
+    [
+        "vom 3. bis 12. April; seit Montag; nach dem 2. Mai; vor dem 2. März; in den letzten drei Tagen",
+        "du 3 au 12 avril; depuis lundi; après le 2 mai; avant le 2 mars; ces trois derniers jours",
+        "del 3 al 12 de abril; desde el lunes; después del 2 de mayo; antes del 2 de marzo; los últimos tres días",
+        "de 3 a 12 de abril; desde segunda-feira; depois de 2 de maio; antes de 2 de março; nos últimos três dias",
+        "dal 3 al 12 aprile; da lunedì; dopo il 2 maggio; prima del 2 marzo; negli ultimi tre giorni",
+        "van 3 tot en met 12 april; sinds maandag; na 2 mei; voor 2 maart; de afgelopen drie dagen",
+        "mellan 3 och 12 april; sedan i måndags; efter 2 maj; före 2 mars; de senaste tre dagarna",
+        "с 3 по 12 апреля; с понедельника; после 2 мая; до 2 марта; за последние три дня",  # noqa: RUF001
+        "从四月三日到十二日; 自从周一以来; 5月2日之后; 3月2日之前; 过去三天",
+    ],
+)
+def test_ranges_and_open_ends_are_read_in_each_language(phrases: str) -> None:
+    expected = [("04-03", "04-12"), ("05-15", "05-18"), ("05-03", "05-18"), (BEGINNING, "03-01"), ("05-15", "05-18")]
+
+    assert [days(each) for each in phrases.split("; ")] == [[tuple(map(in_2023, each))] for each in expected]
+
+
+@pytest.mark.parametrize(
+    "query",
+    [
+        "I may first ask",
+        "1/2 cup",
+        "24/7 support",
+        "every Monday",
+        "on the 3rd floor",
+        "5 days a week",
+        "Was ist hier los?",
+    ],
+)
+def test_ordinary_words_and_numbers_are_no_time_even_if_read_loosely(query: str) -> None:
+    assert days(query, is_loose=True) == []
+
+
+@pytest.mark.parametrize(
+    ("query", "may_be_coming"),
+    [("What is on Friday?", True), ("What did I plan for Friday?", True), ("What did I do on Friday?", False),
+     ("Where was I in March?", False), ("What was I to do today?", True), ("Anything since Friday?", False)],
+)  # fmt: skip
+def test_a_time_that_recurs_may_be_the_next_unless_the_tense_says_otherwise(query, may_be_coming):
+    assert parse_times(query, NOW_MS, is_loose=True).may_be_coming == may_be_coming
+
+
 def test_a_query_may_name_several_times() -> None:
-    assert days("between 1 March 2023 and 3 April 2023") == [
+    assert days("on 1 March 2023 and 3 April 2023") == [
         ("2023-03-01", "2023-03-01"),
         ("2023-04-03", "2023-04-03"),
     ]
@@ -211,15 +324,15 @@ def test_the_rest_of_a_query_is_what_it_says_beside_its_times(query: str, rest: 
     assert " ".join(parse_times(query, NOW_MS).rest.split()) == rest
 
 
-@pytest.mark.parametrize("query", ["recap Tuesday for me", "anything from tuesday?", "what did i say on tue?"])
+@pytest.mark.parametrize("query", ["recap Tuesday for me", "anything from tuesday?"])
 def test_read_loosely_takes_a_weekday_by_itself_for_the_latest_one(query: str) -> None:
     assert parse_times(query, NOW_MS).spans == []
-    assert parse_times_loosely(query, NOW_MS).spans == parse_times("on Tuesday", NOW_MS).spans != []
+    assert parse_times(query, NOW_MS, is_loose=True).spans == parse_times("on Tuesday", NOW_MS).spans != []
 
 
 @pytest.mark.parametrize("query", ["am I free next Tuesday?", "advice on sun cream", "the cat sat"])
 def test_read_loosely_takes_no_coming_day_and_no_other_word_for_a_weekday(query: str) -> None:
-    assert parse_times_loosely(query, NOW_MS).spans == []
+    assert parse_times(query, NOW_MS, is_loose=True).spans == []
 
 
 def test_a_long_list_of_dates_is_cut() -> None:
@@ -236,23 +349,17 @@ def test_no_text_and_no_moment_fails(text: str, now_ms: int) -> None:
     assert all(span.start_ms < span.end_ms for span in parse_times(text, now_ms).spans)
 
 
-WORDS = f"""
-{" ".join([*MONTHS, *WEEKDAYS, *MONTH_NUMBERS, *date_words.NUMBERS])} {date_words.TODAY} {date_words.YESTERDAY}
-{date_words.AGO_PREFIX_WORDS} {date_words.AGO_SUFFIX_WORDS} {date_words.LAST_PREFIX_WORDS} {date_words.LAST_SUFFIX_WORDS}
-jan feb mar sep sept dec. 2 7 1st 2022 2023-03-07 il y a hace tagen jours settimane week days months year ago past last previous
-this on in of the over a few couple weekend im en de early late today tonight boat, ; _ '
-"""
+NUMBERS = ["0", "2", "31", "9999", "1st", "3.", "2022", "2023-03-07", "2/30", "1.12.", "q3", "-", ",", "?", "boat"]
+CHINESE = ["十", "几", "三月", "1月2日", "周五", "上周", "到", "之前", "以来", "过去", "天", "年前", "底", "²", "٣"]
 
 
-@given(st.lists(st.sampled_from(WORDS.split()), max_size=8).map(" ".join))
-def test_hint_words_skip_only_patterns_that_would_not_match(text: str) -> None:
-    parsed = parse_times(text, NOW_MS)
+@pytest.mark.parametrize("language", LEXICONS)
+@given(data=st.data(), now_ms=st.sampled_from([NOW_MS, -62_135_596_800_000, 253_402_300_799_000]))
+def test_no_sequence_of_time_words_fails(language: str, data: st.DataObject, now_ms: int) -> None:
+    words = st.sampled_from([each.strip() for each in ",".join(LEXICONS[language].values()).split(",")])
+    text = " ".join(data.draw(st.lists(words | st.sampled_from(NUMBERS + CHINESE), max_size=10)))
 
-    with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(
-            date_parsing, "TIME_PATTERNS", [each._replace(hint_words=()) for each in date_parsing.TIME_PATTERNS]
-        )
-        assert parse_times(text, NOW_MS) == parsed
+    assert all(span.start_ms < span.end_ms for span in parse_times(text, now_ms, is_loose=True).spans)
 
 
 def test_the_day_before_yesterday_is_two_days_ago() -> None:

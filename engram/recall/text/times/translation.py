@@ -1,18 +1,16 @@
-"""Translates time words of further languages into the English that `date_parsing` reads: "7 января" becomes "7 january", 昨天 "yesterday".
+"""Translates time words of further languages into the English that `parsing` reads: "7 января" becomes "7 january", 昨天 "yesterday".
 
-`date_words` has the languages whose phrases are parsed directly. Words that mean something else in another language are left out.
+`lexicons` has the languages whose phrases are parsed directly. Words that mean something else in another language are left out.
 """
 
 # ruff: noqa: RUF001 - letters of other scripts
 
 import re
 from collections.abc import Callable, Mapping
-from collections.abc import Set as AbstractSet
-from itertools import cycle
 from typing import Final
 
-from engram.recall.text import date_words
 from engram.recall.text.terms import MONTHS, WEEKDAYS
+from engram.recall.text.times.lexicons import LEXICONS
 
 _FOREIGN_MONTHS = (
     "januar februar marts april maj juni juli august september oktober november december",
@@ -95,6 +93,11 @@ _AMBIGUOUS_WORDS = frozenset(
 )
 """Words that mean something else in some language, or that are parsed without translation."""
 
+_PARSED_WORDS: Final = frozenset(
+    word.strip() for lexicon in LEXICONS.values() for words in lexicon.values() for word in words.split(",")
+)
+"""In English, the lexicon of their own language would not know them."""
+
 _ENGLISH_BY_WORD: Final[Mapping[str, str]] = {
     word: english
     for lines, meant in (
@@ -105,24 +108,48 @@ _ENGLISH_BY_WORD: Final[Mapping[str, str]] = {
     )
     for line in lines
     for word, english in zip(line.split(), meant, strict=True)
-    if word not in _AMBIGUOUS_WORDS
+    if word not in _AMBIGUOUS_WORDS and word not in _PARSED_WORDS
 }
 
-_NUMERALS: Final = {numeral: number for number, numeral in enumerate("一二三四五六七八九十", 1)} | {"两": 2, "兩": 2}
-_COUNT: Final = r"(?<![\d一二两兩三四五六七八九十])([\d一二两兩三四五六七八九十]+)"
+_NUMERALS: Final = {numeral: number for number, numeral in enumerate("一二三四五六七八九", 1)} | {"两": 2, "兩": 2}
+_COUNT: Final = r"(?<![\d一二两兩三四五六七八九十])([\d一二两兩三四五六七八九十]++|几)"
 """Only from a number's first digit: trying each one takes quadratic time."""
+_SMALL: Final = r"(?<![\d一二三四五六七八九十])(\d\d?|[一二三四五六七八九十]{1,3})"
+_UNIT: Final = r"[个個]?(天|日|周|星期|週間|週|礼拜|月|か月|ヶ月|カ月|年)"
+_WEEK: Final = "[个個]?(?:周|星期|週|礼拜)"
+_THIRDS: Final = {
+    "初": "early",
+    "上旬": "early",
+    "中": "mid",
+    "中旬": "mid",
+    "底": "late",
+    "末": "late",
+    "下旬": "late",
+}
 
 _DAY_SIGNS: Final = ("一月", "二火", "三水", "四木", "五金", "六土", "日天")
 """Of each weekday: its number in Chinese, and its first sign in Japanese."""
 
 
-def _month_name(number: str) -> str:
+def _month_name(numeral: str) -> str:
     """Return a month by its number; 13 and more are none."""
-    return MONTHS[int(number) - 1] if 1 <= int(number) <= len(MONTHS) else ""
+    number = int(_numeral_to_digits(numeral) or 0)
+    return MONTHS[number - 1] if 1 <= number <= len(MONTHS) else ""
 
 
 def _numeral_to_digits(numeral: str) -> str:
-    return numeral if numeral.isdigit() else str(_NUMERALS.get(numeral, ""))
+    """Return a number below 100, or any in digits; else nothing."""
+    if numeral.isdigit() or numeral == "几":
+        return numeral.replace("几", "few")
+    tens, ten, ones = numeral.rpartition("十")
+    if not {tens, ones} <= {"", *_NUMERALS}:
+        return ""
+    return str((10 * _NUMERALS.get(tens, 1) if ten else 0) + _NUMERALS.get(ones, 0))
+
+
+def _count_units(match: re.Match[str]) -> str:
+    unit = {"天": "day", "日": "day", "年": "year", "月": "month"}.get(match[2][-1], "week")
+    return f"{_numeral_to_digits(match[1]) or 'many'} {unit}s"
 
 
 def _weekday_name(sign: str) -> str:
@@ -132,58 +159,45 @@ def _weekday_name(sign: str) -> str:
 _Phrase = tuple[str, Callable[[re.Match[str]], str]]
 _PHRASES: Final[tuple[_Phrase, ...]] = (
     (
-        r"(\d{4})\s*[年년]\s*(\d{1,2})\s*[月월]\s*(\d{1,2})\s*[日号號일]",
-        lambda m: f" {m[3]} {_month_name(m[2])} {m[1]} ",
+        rf"(\d{{4}})\s*[年년]\s*{_SMALL}\s*[月월]\s*{_SMALL}\s*[日号號일]",
+        lambda m: f" {_numeral_to_digits(m[3])} {_month_name(m[2])} {m[1]} ",
     ),
-    (r"(\d{1,2})\s*[月월]\s*(\d{1,2})\s*[日号號일]", lambda m: f" {m[2]} {_month_name(m[1])} "),
-    (r"(\d{4})\s*[年년]\s*(\d{1,2})\s*[月월]", lambda m: f" {_month_name(m[2])} {m[1]} "),
+    (rf"{_SMALL}\s*[月월]\s*{_SMALL}\s*[日号號일]", lambda m: f" {_numeral_to_digits(m[2])} {_month_name(m[1])} "),
+    (rf"(\d{{4}})\s*[年년]\s*{_SMALL}\s*[月월]份?", lambda m: f" {_month_name(m[2])} {m[1]} "),
     (r"(\d{4})\s*[年년]", lambda m: f" in {m[1]} "),
-    (r"(?<!\d)(\d{1,2})\s*[月월](?!間|间)", lambda m: f" in {_month_name(m[1])} "),
-    (rf"{_COUNT}\s*(?:天|日)前", lambda m: f" {_numeral_to_digits(m[1])} days ago "),
-    (rf"{_COUNT}\s*(?:个|個)?(?:周|星期|週間|週)前", lambda m: f" {_numeral_to_digits(m[1])} weeks ago "),
-    (rf"{_COUNT}\s*(?:个月|個月|か月|ヶ月|カ月)前", lambda m: f" {_numeral_to_digits(m[1])} months ago "),
-    (rf"{_COUNT}\s*年前", lambda m: f" {_numeral_to_digits(m[1])} years ago "),
-    (
-        r"(?:上(?:个|個)?(?:周|星期|週|礼拜)|先週の?)([一二三四五六日天月火水木金土])(?:曜日?)?",
-        lambda m: f" last {_weekday_name(m[1])} ",
-    ),
-    ("(?:这个?|本)(?:周|星期)(?!末)", lambda _: " this week "),
-    ("这个月|本月", lambda _: " this month "),
+    (rf"{_SMALL}\s*[月월](?!間|间)份?", lambda m: f" in {_month_name(m[1])} "),
+    (rf"(?<=[到至]){_SMALL}[日号號]", lambda m: f" {_numeral_to_digits(m[1])}th "),
+    (rf"(?:过去|過去|最近|近|这|這)的?\s*{_COUNT}\s*{_UNIT}", lambda m: f" past {_count_units(m)} "),
+    (rf"{_COUNT}\s*{_UNIT}以?前", lambda m: f" {_count_units(m)} ago "),
+    (f"上上{_WEEK}", lambda _: " week before last "),
+    (f"上{_WEEK}末", lambda _: " last weekend "),
+    (rf"上{_WEEK}([一二三四五六日天])", lambda m: f" last week {_weekday_name(m[1])} "),
+    (r"先週の?([月火水木金土日])(?:曜日?)?", lambda m: f" last week {_weekday_name(m[1])} "),
+    (rf"[这這本]{_WEEK}([一二三四五六日天])(?![次起直共])", lambda m: f" this week {_weekday_name(m[1])} "),
+    (f"[这這本]{_WEEK}(?!末)", lambda _: " this week "),
+    ("这个月|這個月|本月", lambda _: " this month "),
+    ("今年", lambda _: " this year "),
     ("(?<![大以之目当])前天|一昨日", lambda _: " day before yesterday "),
-    ("上个?周|上个?星期|上週|先週|지난주", lambda _: " last week "),
+    (f"上{_WEEK}|先週|지난주", lambda _: " last week "),
     ("上个?月|上個月|先月|지난달", lambda _: " last month "),
     ("去年|昨年|작년", lambda _: " last year "),
     ("昨天|昨日|昨晚|昨夜|어제", lambda _: " yesterday "),
     ("今天|今日|今晚|오늘", lambda _: " today "),
+    (
+        "(?<![下每一])(?<![下每][个個])(?:周|星期|礼拜)([一二三四五六日天])(?![次起])",
+        lambda m: f" {_weekday_name(m[1])} ",
+    ),
+    # What joins the times, which are English by now.
+    (rf" ((?:in|last|this) [a-z]++) ({'|'.join(reversed(_THIRDS))})", lambda m: f" {_THIRDS[m[2]]} {m[1]} "),
+    (r"(?<=[a-z\d] )(?:[到至]现在|[到至]現在|至今|以来|以來|开始|開始|起)", lambda _: " onwards "),
+    (r"(?<=[a-z\d] )[到至](?= )", lambda _: " to "),
+    (r"(?<=[a-z\d] )[和与](?= [a-z\d ]{1,30}之[间間])", lambda _: " to "),
+    (r" ([a-z\d][a-z\d ]{1,30}) [之以][后後]", lambda m: f" after {m[1]} "),
+    (r" ([a-z\d][a-z\d ]{1,30}) [之以]前", lambda m: f" before {m[1]} "),
+    (r"(?:自从|自從)(?= [a-z\d])", lambda _: " since "),
+    (r"(?:截至|截止到?|直到)(?= [a-z\d])", lambda _: " until "),
 )
 """Of scripts without spaces, longer ones first."""
-
-_RUSSIAN_UNITS: Final = {"де": "day", "дн": "day", "не": "week", "ме": "month", "го": "year", "ле": "year"}
-"""By their first two letters, which no case changes."""
-_RUSSIAN_NUMERALS: Final = {
-    "один": "1", "одну": "1", "два": "2", "две": "2", "пару": "2", "три": "3", "четыре": "4", "пять": "5",
-    "шесть": "6", "семь": "7", "восемь": "8", "девять": "9", "десять": "10", "несколько": "few",
-}  # fmt: skip
-
-
-def _translate_russian_ago(match: re.Match[str]) -> str:
-    count = match[1] or "1"
-    unit = match[2] or match[3]
-    return f"{_RUSSIAN_NUMERALS.get(count, count)} {_RUSSIAN_UNITS[unit[:2]]}s ago"
-
-
-_RUSSIAN_PHRASES: Final[tuple[_Phrase, ...]] = (
-    (
-        (
-            rf"\b(?<!дцать )(?:(\d{{1,4}}|{'|'.join(_RUSSIAN_NUMERALS)}) (день|дня|дней|недел[юиь]|месяц(?:а|ев)?|года?|лет)"
-            r"|(день|неделю|месяц|год)) назад\b"
-        ),
-        _translate_russian_ago,
-    ),
-    (r"\b(?:на|в|за) прошл(?:ой|ом|ую|ый) (недел[ею]|месяце?|году?)\b", lambda m: f"last {_RUSSIAN_UNITS[m[1][:2]]}"),
-    (r"\b(?:на|в|за) эт(?:ой|ом|у|от) (недел[ею]|месяце?|году?)\b", lambda m: f"this {_RUSSIAN_UNITS[m[1][:2]]}"),
-    (r"\bпозавчера\b", lambda _: "day before yesterday"),
-)
 
 TIME_BIGRAMS: Final = frozenset(
     [
@@ -221,30 +235,23 @@ UNSPACED_TIME_QUESTION_PATTERN: Final = (
     "எப்போது|什么时候|什麼時候|几时|几月|多久|何時|何日|何月|いつ|どのくらい|언제|얼마나 오래"
 )
 
-_CHINESE_WEEKDAY: Final = re.compile("(?<![下每一])(?<![下每][个個])(?:周|星期|礼拜)([一二三四五六日天])(?![次起])")
-_ENGLISH_BY_WEEKDAY: Final = dict(zip(date_words.WEEKDAYS.split(), cycle(WEEKDAYS)))
-
 _ascii_words: Final = frozenset(filter(str.isascii, _ENGLISH_BY_WORD))
 _word: Final = re.compile(
     rf"(?<!\w)(?:{'|'.join(sorted(map(re.escape, _ENGLISH_BY_WORD), key=len, reverse=True))})(?!\w)"
 )
-_unspaced: Final = re.compile("[年月日天周週今昨去先上星년월어오지작]")
+_unspaced: Final = re.compile("[年月日天周週今昨去先上星礼년월어오지작]")
 _digit: Final = re.compile(r"\d")
 _phrases: Final = [(re.compile(pattern), said) for pattern, said in _PHRASES]
-_cyrillic: Final = re.compile("[а-я]")
-_russian_phrases: Final = [(re.compile(pattern), said) for pattern, said in _RUSSIAN_PHRASES]
+_ascii_word: Final = re.compile("[a-z]+")
 
 
-def translate_time_words(text: str, text_words: AbstractSet[str]) -> str:
-    """Return a lower-case text with its words for times in English; `text_words` are its words."""
-    if text.isascii() and _ascii_words.isdisjoint(text_words):
+def translate_time_words(text: str) -> str:
+    """Return a lower-case text with its words for times in English."""
+    if text.isascii() and _ascii_words.isdisjoint(_ascii_word.findall(text)):
         return text
     text = _word.sub(_translate_word, text)
     if _unspaced.search(text):
         for pattern, replacement in _phrases:
-            text = pattern.sub(replacement, text)
-    if _cyrillic.search(text):
-        for pattern, replacement in _russian_phrases:
             text = pattern.sub(replacement, text)
     return text
 
@@ -254,9 +261,3 @@ def _translate_word(match: re.Match[str]) -> str:
     english = _ENGLISH_BY_WORD[match[0]]
     around = match.string[max(0, match.start() - 4) : match.end() + 8]
     return f"in {english}" if english in MONTHS and not _digit.search(around) else english
-
-
-def translate_weekdays(text: str) -> str:
-    """Return a lower-case text with the weekdays in English that `translate_time_words` leaves: a search needs them as they are."""
-    text = _CHINESE_WEEKDAY.sub(lambda match: f" {_weekday_name(match[1])} ", text)
-    return re.sub(r"\w+", lambda word: _ENGLISH_BY_WEEKDAY.get(word[0], word[0]), text)

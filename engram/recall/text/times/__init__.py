@@ -1,0 +1,7 @@
+"""The times that a text names. Pure: all are relative to a given moment.
+
+* `translation` rewrites the time words of further scripts in English, and `lexicons` has those of nine languages.
+* `tokens` reduces a text to a few English time words, so that one grammar reads all languages.
+* `mentions` finds single times among those, and `periods` joins them: "the first week of" "May", "from" "May" "to" "July".
+* `parsing` is the entry point.
+"""
