@@ -1,6 +1,6 @@
 """Assembles the candidates for packing: what is proposed passes admission, and is then cut to length. Pure."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from functools import partial
 from itertools import chain
 from typing import Final
@@ -19,6 +19,7 @@ from engram.recall.context.layout.sections import ListSection, build_today_secti
 from engram.recall.context.message_recall import Recall
 from engram.recall.context.packing.candidates import REPORTED_HITS_MAX, ContextCandidates, Repeats, take_top_hits
 from engram.recall.context.selection.guess_groups import Guess, cut_guess, group_guesses, take_guesses
+from engram.recall.context.selection.memories import is_uninformative
 from engram.recall.ranking.candidates import Selection
 from engram.recall.search_types import SearchHit
 
@@ -44,6 +45,7 @@ def admit_candidates(
     sections = _complete_sections(inputs, sections, profile, memories[: recall.memories_max])
     conversation = [*sources.opening, *sources.task, *sources.recent]
     hits = take_top_hits(memories, conversation, min(recall.memories_max, REPORTED_HITS_MAX))
+    unshowable = _find_unshowable(selection.matches, matches)
     candidates = ContextCandidates(
         sections=[admission.admit_section(section) for section in sections],
         recent=sources.recent,
@@ -57,8 +59,8 @@ def admit_candidates(
         memories_max=recall.memories_max,
         has_further_matches=request.has_further_matches,
         further_match_tokens=request.further_match_tokens,
-        expected=_drop_unshowable(selection.expected, selection, memories),
-        period=_name_period(inputs, selection, memories),
+        expected=[key for key in selection.expected if key not in unshowable],
+        period=_name_period(inputs, selection, unshowable),
         is_only_about_period=inputs.question is not None and inputs.question.is_only_about_period,
         has_match_limit=(request.long_term_top_k, request.max_matches) != (None, None),
         has_hard_limit=request.long_term_top_k is not None,
@@ -77,7 +79,7 @@ def admit_candidates(
 
 
 def _name_period(
-    inputs: ContextInputs, selection: Selection[SearchHit], memories: Sequence[SearchHit]
+    inputs: ContextInputs, selection: Selection[SearchHit], unshowable: Collection[MessageKey]
 ) -> NamedPeriod | None:
     """A memory that is shown whole has all days."""
     shared = inputs.sources.shared
@@ -85,16 +87,13 @@ def _name_period(
     if inputs.question is None or selection.period is None or is_whole:
         return None
     days = describe_days(inputs.question.period, inputs.now_ms, inputs.sources.time_zone)
-    return NamedPeriod(days, _drop_unshowable(selection.period, selection, memories), is_shared=bool(shared))
+    return NamedPeriod(days, [key for key in selection.period if key not in unshowable], is_shared=bool(shared))
 
 
-def _drop_unshowable(
-    keys: Sequence[MessageKey], selection: Selection[SearchHit], memories: Sequence[SearchHit]
-) -> list[MessageKey]:
-    """A message that is withheld, or that says nothing, is not missing."""
-    dropped = {message_key(hit.message) for hit in selection.matches}
-    dropped -= {message_key(hit.message) for hit in memories}
-    return [key for key in keys if key not in dropped]
+def _find_unshowable(selected: Sequence[SearchHit], admitted: Sequence[SearchHit]) -> set[MessageKey]:
+    """Return the messages that are withheld, or that say nothing. Those are not missing."""
+    informative = {message_key(hit.message) for hit in admitted if not is_uninformative(hit, None)}
+    return {message_key(hit.message) for hit in selected} - informative
 
 
 def _complete_sections(

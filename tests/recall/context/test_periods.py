@@ -84,6 +84,16 @@ def test_a_period_that_does_not_fit_is_spread_over_its_chats(user):
     assert "from 2026-03-16 to 2026-03-20. Only some messages" in text
 
 
+def test_a_message_that_only_stood_beside_a_match_counts_as_missing(user):
+    texts = ["I sold the kayak to Ida.", "Bought nails and some glue for the shed."]
+    user.say("03-03T10:00", *({"role": "user", "content": text} for text in texts))
+
+    text = user.ask("To whom did I sell the kayak on 3 March?", recall="strict")["text"]
+
+    assert (texts[0] in text, texts[1] in text) == (True, False)
+    assert "Only some messages" in text
+
+
 def test_a_private_message_changes_no_notice(user):
     user.say("03-03T10:00", {"content": "I sold the ring.", "private": True})
 
@@ -95,10 +105,10 @@ def test_a_private_message_changes_no_notice(user):
 
 
 def test_a_trip_moves_no_day(user):
-    say_at(user, "2026-02-10T19:00:00+01:00", FUNERAL)
+    say_at(user, "2026-02-10T19:00:00-08:00", FUNERAL)
     say_at(user, "2026-03-19T10:00:00+09:00", "Arrived in Tokyo.")
 
-    for options in ({}, {"time_zone": "Asia/Tokyo"}):
+    for options in ({}, {"time_zone": "Asia/Tokyo"}, {"now": "2026-03-20T11:00:00+00:00"}):
         assert find_day(user.ask("What did I say on 10 February?", **options), FUNERAL) == "2026-02-10"
         assert "All messages" in user.ask("What did I say on 10 February?", **options)["text"]
         assert FUNERAL in look_up_day(user, "2026-02-10", **options)

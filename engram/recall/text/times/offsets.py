@@ -1,7 +1,7 @@
 """Decides by which clock a message is dated: its own offset from UTC, so that a trip moves no day, or else the prompt's zone. Pure."""
 
 from collections.abc import Iterable
-from datetime import tzinfo
+from datetime import UTC, tzinfo
 from operator import attrgetter
 
 from engram.projections.primary.rows import MessageRow
@@ -31,6 +31,8 @@ def weigh_requested_zone(requested: tzinfo, latest: StampedTime | None) -> tzinf
 
     Many apps stamp every message with their server's offset. `+00:00` is the commonest of those, so it proves nothing.
     """
+    if requested is UTC:  # the offset of a server's `now`; a zone that is named "UTC" is another object
+        return requested
     if latest is None or not latest.offset_min:
         return OverridingZone(requested)
     agrees = to_local_ms(latest.at_ms, requested) == latest.at_ms + MINUTE_MS * latest.offset_min
