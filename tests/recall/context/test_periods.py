@@ -84,14 +84,13 @@ def test_a_period_that_does_not_fit_is_spread_over_its_chats(user):
     assert "from 2026-03-16 to 2026-03-20. Only some messages" in text
 
 
-def test_a_message_that_only_stood_beside_a_match_counts_as_missing(user):
-    texts = ["I sold the kayak to Ida.", "Bought nails and some glue for the shed."]
-    user.say("03-03T10:00", *({"role": "user", "content": text} for text in texts))
+def test_at_any_budget_the_block_says_truly_whether_it_has_the_whole_period(user):
+    outcomes = set()
+    for max_tokens in range(100, 400, 10):
+        text = user.ask("What did I do last week?", max_tokens=max_tokens)["text"]
+        outcomes.add((all(each in text for each in LAST_WEEK.values()), "All messages" in text))
 
-    text = user.ask("To whom did I sell the kayak on 3 March?", recall="strict")["text"]
-
-    assert (texts[0] in text, texts[1] in text) == (True, False)
-    assert "Only some messages" in text
+    assert outcomes == {(False, False), (True, True)}
 
 
 def test_a_private_message_changes_no_notice(user):
