@@ -117,9 +117,7 @@ class _ToolHandlers:
         since: Annotated[OptionalText, _optional_text_field("First day, as 2026-05-01")] = None,
         until: Annotated[OptionalText, _optional_text_field("Last day")] = None,
         limit: Annotated[int, *_bounded_number_field(1, 50, 8)] = 8,
-        before: Annotated[
-            OptionalText, _optional_text_field("Without a query: to continue a list, what its end says")
-        ] = None,
+        before: Annotated[OptionalText, _optional_text_field("To continue a list: the id or +N at its end")] = None,
         id: Annotated[OptionalText, _optional_text_field("Of one memory, or a file and page, to read it whole")] = None,  # noqa: A002 - what models call it
     ) -> str:
         if reference := clean_optional(id):

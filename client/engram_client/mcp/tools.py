@@ -435,7 +435,9 @@ class MemoryTools:
             return None
         if offset is None:
             hint = (
-                "leave it out" if found.next_offset is None else f'after the first page, it is "+{found.next_offset}"'
+                "this one has only one page"
+                if found.next_offset is None
+                else f'after the first page, it is "+{found.next_offset}"'
             )
             raise InvalidError(f"before is {before!r}; with days it takes what the end of the list says: {hint}")
         if before and not found.items:

@@ -319,7 +319,7 @@ async def test_a_period_lists_all_conversations_page_by_page(host: Client, engra
 
 async def test_a_list_that_is_continued_wrongly_says_how_and_never_that_nothing_is_older(host: Client) -> None:
     for number in range(5):
-        await call(host, "remember", text=f"number {number}")
+        await call(host, "remember", text=f"Is part {number} ready?")
     last_id = re.findall(r"^\W*\[(.+?)\]", await call(host, "recall", since="yesterday", limit=3), re.MULTILINE)[-1]
 
     with_id = await host.call_tool("recall", {"since": "yesterday", "limit": 3, "before": last_id})
