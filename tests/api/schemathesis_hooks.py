@@ -22,13 +22,16 @@ def before_call(_: schemathesis.HookContext, case: schemathesis.Case[Any], **__:
 def filter_failure(
     _: schemathesis.HookContext, failure: object, case: schemathesis.Case[Any], response: schemathesis.Response
 ) -> bool:
-    """Accept two rejections that the document cannot describe.
+    """Accept three outcomes that the document cannot describe.
 
-    A request line that is too long is refused before its route is known. And a document batch has status 200 even with a
-    `problem` in an operation's result.
+    A request line that is too long is refused before its route is known. A document batch has status 200 even with a
+    `problem` in an operation's result. And within a batch of messages, `session` is a field like any unknown one.
     """
     if response.status_code == 431 and len(response.request.url) > REQUEST_LINE_BYTES_MAX:
         return False
     if isinstance(failure, AcceptedNegativeData) and case.path == "/documents/batch":
         return not any("problem" in result for result in response.json()["results"])
+    if isinstance(failure, AcceptedNegativeData) and isinstance(case.body, dict):
+        batch = case.body.get("messages")
+        return not (isinstance(batch, list) and any(isinstance(each, dict) and "session" in each for each in batch))
     return True

@@ -5,7 +5,6 @@ from itertools import pairwise
 
 import pytest
 
-from engram.recall.context.layout.memory_block import SURPLUS_NOTICE
 from engram_client import Engram, InvalidError, Prompt, User
 from tests.chat_apis.rules import drop_cache_markers
 from tests.chat_apis.sdks import Sdks, count_text_tokens
@@ -175,7 +174,7 @@ def test_the_notice_of_further_matches_tells_of_no_private_message(user: User, *
         user, "What did I say yesterday?", now=datetime(2026, 3, 20, 10, tzinfo=UTC), recall="strict", max_tokens=1_000
     )
 
-    assert (SURPLUS_NOTICE in str(prompt), BOILER in str(prompt)) == (not private, True)
+    assert ("may be incomplete" in str(prompt), BOILER in str(prompt)) == (not private, True)
 
 
 def test_a_small_memory_loses_what_is_erased_at_once_and_has_no_other_users_words(engram: Engram, user: User) -> None:

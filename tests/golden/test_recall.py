@@ -28,9 +28,13 @@ UNDATED_READS: Final = {
 UTC_READ: Final = "context: past"
 """Releases up to 045f52c4 missed the user's offset in another chat, and gave a message after midnight the day before."""
 
+OTHER_CLOCK_READ: Final = "session context: scope agent"
+"""Releases up to 5c627735 dated what Ben said late in Halifax by the clock of Ana, who asks."""
+
 CUE_SEARCH: Final = {"user_id": "ana", "query": CUE, "top_k": 1}
 CALL_SEARCH: Final = {"user_id": "ana", "query": "seats", "top_k": 1}
 
+_BENS_DAY: Final = re.compile(r"\[2025-06-12\](?= user: (?:My boat|I once took))")
 _TURN_DATE: Final = re.compile(r"^\[\d{4}-\d\d-\d\d\](?: |\n\n|\Z)", re.MULTILINE)
 
 
@@ -89,6 +93,9 @@ async def test_contexts_and_searches_are_those_of_the_release(commit: str, tmp_p
                     assert "[2025-04-21] user: The party" in (await send_read(http, request, keys))["context"]
                     request = request._replace(path=f"{request.path}&time_zone=UTC")
                 response = await send_read(http, request, keys)
+                if read["name"] == OTHER_CLOCK_READ:
+                    assert "[2025-06-12] user: My boat" in response["context"]
+                    response["context"] = _BENS_DAY.sub("[2025-06-13]", response["context"])
                 pair = read["response"], response
                 old, new = map(remove_turn_dates, pair) if read["name"] in undated else pair
                 differences += find_differences(old, new, read["name"])

@@ -32,6 +32,8 @@ BUILDERS = {
     "engram.recall.files.selection.compile_name_pattern": [
         compile_name_pattern(name) for name in ("a.a", "2025/lease.pdf")
     ],
+    "engram.recall.text.times.mentions._compile": [],  # their patterns are in tables of the modules
+    "engram.recall.text.times.periods._compile_before": [],
     "engram.recall.text.instructions.compile_patterns": [
         instructions.compile_patterns(language) for language in instructions.ALL_PHRASES
     ],

@@ -268,11 +268,14 @@ class MemorySelector(NamedTuple):
         """A prompt with guesses always does. Other callers would get the small talk of a month beside its three runs."""
         if self.is_prompt and self.guess_tokens:
             return True
-        is_about_world = self.question.looks_ahead and not self.question.is_personal
+        question = self.question
+        if not (self.is_prompt or question.is_mostly_about_period) or (
+            question.looks_ahead and not question.is_personal
+        ):
+            return False
         within = set(rows)
         fits = [match.fit for match in matches if match.row in within and match.fit >= SUBJECT_FIT]
-        has_subject = len(fits) > 1 or max(fits, default=0.0) >= CONFIDENT_FIT
-        return not (is_about_world or has_subject)
+        return len(fits) <= 1 and max(fits, default=0.0) < CONFIDENT_FIT
 
     def _expand_matches(
         self,

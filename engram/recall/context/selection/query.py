@@ -78,6 +78,8 @@ class ContextQuery(NamedTuple):
     """Whether it is a short answer with the turns before it."""
     period: Sequence[TimeSpan] = ()
     """The times that it names, as far as they have begun."""
+    is_mostly_about_period: bool = False
+    """Whether its other words have hardly a subject: "Summarize last week"."""
     is_only_about_period: bool = False
     """Whether it asks for nothing but what was said then, so that guesses and weak matches can be left out."""
     looks_ahead: bool = False
@@ -114,6 +116,7 @@ class ContextQuery(NamedTuple):
 
 class _QueriedPeriod(NamedTuple):
     spans: Sequence[TimeSpan] = ()
+    is_bare: bool = False
     is_whole_question: bool = False
     looks_ahead: bool = False
 
@@ -161,6 +164,7 @@ def build_context_query(
         is_personal=is_keywords or is_about_writer or any(map(_is_about_user, turns)),
         includes_previous_turns=bool(turns),
         period=period.spans,
+        is_mostly_about_period=period.is_bare,
         is_only_about_period=period.is_whole_question,
         looks_ahead=period.looks_ahead,
         may_resume=may_resume and not (is_reply and not turns),
@@ -249,7 +253,9 @@ def _find_queried_period(text: str, now_ms: int, time_zone: tzinfo, *, is_query:
     # "Order the same as yesterday" needs the allergy, and a mere "yesterday" answers something.
     is_asked = has_question_clause(text) or (not specificity_score and (is_query or query_cues.is_question(text)))
     is_past = parsed.is_certain and not parsed.may_be_coming
-    return _QueriedPeriod(spans, is_bare and is_asked and is_past, looks_ahead=is_bare and parsed.may_be_coming)
+    return _QueriedPeriod(
+        spans, is_bare, is_bare and is_asked and is_past, looks_ahead=is_bare and parsed.may_be_coming
+    )
 
 
 def _is_report(text: str, parsed: ParsedTimes) -> bool:

@@ -21,7 +21,7 @@ from engram.recall.text.times.mentions import COUNT, UNIT, Clock, Mention, find_
 CONTEXT_CHARACTERS: Final = 48
 """Of the meanings before a mention, so many can belong to it."""
 
-_FILLERS: Final = r"(?: (?:the|of|in|on|full|-))*+"
+_FILLERS: Final = r"(?: (?:the|of|in|on|full|-)){0,4}"
 
 
 def _compile_before(text: str) -> re.Pattern[str]:
@@ -34,7 +34,7 @@ _OPEN_END_AFTER: Final = re.compile(r" (?P<word>onwards|backwards|on(?= \.|\Z))(
 _RANGE_START: Final = _compile_before(r"between|of|since|for|about|in")
 _RANGE_JOINT: Final = re.compile(rf"(?: ,)? (?P<word>to|until|before|-|and){_FILLERS} ")
 _LIST_JOINT: Final = re.compile(rf" (?:and|,|, and){_FILLERS} ")
-_NARROWING_JOINT: Final = re.compile(r"(?: (?:of|in|on|the|,))* ")
+_NARROWING_JOINT: Final = re.compile(r"(?: (?:of|in|on|the|,)){0,4} ")
 _FOR: Final = re.compile(r"(?<!\S)for(?: the)? \Z")
 
 _PREPOSITIONS: Final = {

@@ -34,7 +34,7 @@ _TOKEN: Final = re.compile(
       | (?P<quarter>q[1-4])(?!\w)
       | (?P<number>[0-9]{1,4})(?:(?![\w%]|[.,:]\d)|(?=(?:h|hrs|days|weeks|wks|months|mo)\b))
       | (?P<word>[^\W\d_]++(?!\w))
-      | (?P<other>[$€£]?\w++(?:[.,:]\d++)*+%?)
+      | (?P<other>[$€£]?\w++(?>[.,:]\d++)*+%?)
       | [^\s'\u2019]""",  # noqa: RUF001 - a Russian ending
     re.VERBOSE,
 )
