@@ -9,6 +9,7 @@ _CHANGES = "tests/property/test_membership.py"
 _LOG, _QUORUM = _TESTS + "test_raftlog.py", _TESTS + "test_quorum.py"
 _ELECTIONS, _REPLICATION = _TESTS + "test_elections.py", _TESTS + "test_replication.py"
 _MEMBERSHIP, _READS, _SNAPSHOTS = (_TESTS + f"test_{name}.py" for name in ("membership", "reads", "snapshots"))
+_SIMULATION = "tests/simulation/test_simulation.py::test_regression_seeds_pass"
 
 MUTANTS = (
     Mutant(
@@ -36,6 +37,14 @@ MUTANTS = (
         (_TESTS + "test_ready.py",),
     ),
     Mutant(
+        "vote-not-restored-at-a-start",
+        "a node votes, restarts, and votes for another in the same term",
+        _CORE + "raft.py",
+        "self.vote = hard_state.vote",
+        "self.vote = NO_NODE",
+        (_SIMULATION,),
+    ),
+    Mutant(
         "leader-counts-itself-before-its-disk-does",
         "a leader commits what only a minority holds durably",
         _CORE + "raft.py",
@@ -60,6 +69,14 @@ MUTANTS = (
         (_ELECTIONS,),
     ),
     Mutant(
+        "newer-log-by-length-alone",
+        "a candidate with a long tail of an old term is elected, without committed entries",
+        _CORE + "raftlog.py",
+        "return last_term > own_term or (last_term == own_term and last_index >= self.last_index)",
+        "return last_index >= self.last_index",
+        (_SIMULATION,),
+    ),
+    Mutant(
         "equal-log-is-not-up-to-date",
         "of nodes with equal logs nobody is ever elected",
         _CORE + "raftlog.py",
@@ -74,6 +91,30 @@ MUTANTS = (
         "self.commit_to(min(commit, last_new_index))",
         "self.commit_to(min(commit, self.last_index))",
         ("tests/property/test_appends.py",),
+    ),
+    Mutant(
+        "commit-of-one-unverified-entry",
+        "a follower commits the entry after those it was sent, which may be another leader's",
+        _CORE + "raftlog.py",
+        "self.commit_to(min(commit, last_new_index))",
+        "self.commit_to(min(commit, last_new_index + 1, self.last_index))",
+        (_SIMULATION,),
+    ),
+    Mutant(
+        "unverified-tail-acknowledged",
+        "a follower acknowledges its whole log, and the leader counts another leader's entries as its own",
+        _CORE + "follower.py",
+        "MessageType.APPEND_RESPONSE, index=last_new_index)",
+        "MessageType.APPEND_RESPONSE, index=log.last_index)",
+        (_SIMULATION,),
+    ),
+    Mutant(
+        "late-answer-acknowledges-all-that-was-sent",
+        "the answer to an earlier append raises the match index over entries that are still under way",
+        _CORE + "leader.py",
+        "if not progress.acknowledge(message.index) and",
+        "if not progress.acknowledge(max(message.index, progress.next_index - 1)) and",
+        (_SIMULATION,),
     ),
     Mutant(
         "unclamped-commit-of-a-heartbeat",
@@ -274,6 +315,14 @@ MUTANTS = (
         "    raft.reads.add(message, raft.log.committed)",
         "    return _respond_to_read(raft, message, raft.log.committed)",
         (_READS,),
+    ),
+    Mutant(
+        "read-confirmed-by-an-earlier-heartbeat",
+        "a leader that was replaced takes late answers for a quorum, and answers reads with what it knew",
+        _CORE + "leader.py",
+        "raft.reads.acknowledge(message.sender, message.context)",
+        "raft.reads.acknowledge(message.sender, raft.reads.heartbeat_context())",
+        (_SIMULATION,),
     ),
     Mutant(
         "read-before-the-own-term-commits",

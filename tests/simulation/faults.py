@@ -5,6 +5,7 @@ from typing import TYPE_CHECKING
 
 from engram.log.address_book import Member, encode_address_book
 from engram.log.consensus.types import Change, ChangeKind, ConfChange, ConfState, Entry, EntryKind, Transition
+from tests.simulation.clients import RequestAttempt
 from tests.simulation.disk import SimulatedDisk
 from tests.simulation.scenario import ELECTION_TICKS, TICK_US
 
@@ -18,13 +19,14 @@ VOTERS_MIN = 2
 
 
 class Nemesis:
-    """Injects faults. Each method named in `scenario.FAULT_NAMES` is one kind of fault, and needs no arguments."""
+    """Injects faults. Each method named in a scenario's `fault_names` is one kind of fault, and needs no arguments."""
 
     def __init__(self, world: "World") -> None:
         self._world = world
         self._rng = world.rng
         self._is_stopped = False
         self._bursts = 0
+        self._awaits_successor = False
 
     def start(self) -> None:
         """Start injecting faults."""
@@ -69,6 +71,25 @@ class Nemesis:
     def pause(self) -> None:
         node = self._pick_node()
         node.paused_until_us = self._world.now_us + self._rng.below(4 * ELECTION_US)
+
+    def pause_between_reads(self) -> None:
+        """Pause the leader during a read, and give it another as it wakes, before the messages that wait in its socket.
+
+        It may have been replaced by then. Clients avoid a paused node, so they seldom ask it in that moment.
+        """
+        world, leader = self._world, self._world.leader()
+        if leader is None:
+            return
+        self._read_from(leader)
+        pause_us = self._rng.below(4 * ELECTION_US)
+        leader.paused_until_us = world.now_us + pause_us
+        world.schedule(pause_us, lambda _: self._run_if_up(leader, self._read_from))
+
+    def _read_from(self, node: "Node") -> None:
+        """Send a read that is checked as any other. Its number is new, so the client does not take the response for its own."""
+        world = self._world
+        number = world.next_number()
+        node.read(b"%d" % number, RequestAttempt(world.clients[0], number, len(world.checker.committed)))
 
     def clock(self) -> None:
         node = self._pick_node()
@@ -137,6 +158,35 @@ class Nemesis:
             for node_id in world.ids:
                 self._break_connections(world.nodes[node_id], only_cut=True)
         world.schedule(self._rng.below(6 * ELECTION_US), lambda _: self.heal())
+
+    def leave_stale_tail(self) -> None:
+        """Isolate the leader, make it append entries, and heal as soon as a successor has committed others in their place.
+
+        `strand` heals at a random time, which is mostly before the election, or so late that a snapshot replaces the tail.
+        """
+        world, leader = self._world, self._world.leader()
+        if leader is None or self._awaits_successor:
+            return
+        world.network.cut = {
+            link for other in world.ids if other != leader.id for link in ((leader.id, other), (other, leader.id))
+        }
+        self.burst()
+        self._break_connections(leader)
+        self._awaits_successor = True
+        self._heal_after_successor_commits(leader.raw.term, world.now_us + 3 * ELECTION_US)
+
+    def _heal_after_successor_commits(self, term: int, deadline_us: int) -> None:
+        world = self._world
+        if self._is_stopped:
+            return
+        if world.checker.committed[-1].term <= term and world.now_us < deadline_us:
+            world.schedule(TICK_US, lambda _: self._heal_after_successor_commits(term, deadline_us))
+            return
+        self._awaits_successor = False
+        self.heal()
+        if self._rng.chance(0.3):  # an election, in which the longest log is not the newest
+            self.lose_connection()
+            self.step_down()
 
     def heal(self) -> None:
         self._world.network.cut.clear()

@@ -1,7 +1,9 @@
-"""The simulated network, which drops, delays, duplicates, reorders and blocks messages, and transfers snapshots."""
+"""The simulated network, which drops, delays, duplicates, reorders, shortens and blocks messages, and transfers snapshots."""
 
 from collections import Counter, deque
 from typing import TYPE_CHECKING, NamedTuple
+
+import msgspec
 
 from engram.log.consensus.types import Message, MessageType
 from tests.simulation.scenario import TICK_US
@@ -97,9 +99,26 @@ class Network:
             return
         if scenario.loss and world.rng.chance(scenario.loss):
             return
-        world.schedule(self._delay_us(message), self.deliver, envelope)
+        world.schedule(self._delay_us(message), self.deliver, self._maybe_shorten(envelope))
         if scenario.duplication and world.rng.chance(scenario.duplication):
             world.schedule(self._delay_us(message), self.deliver, envelope)
+
+    def _maybe_shorten(self, envelope: Envelope) -> Envelope:
+        """Return the envelope, at times with only the first entries of its append, or with none.
+
+        Raft lets a leader send any such part. Ours finds the last common entry exactly and sends at least the next one, so a
+        follower would otherwise hardly ever accept an append that ends before the entries of an old term in its log.
+        """
+        message, rng, shortening = envelope.message, self._world.rng, self._world.scenario.shortening
+        if (
+            not shortening
+            or message.type is not MessageType.APPEND
+            or not message.entries
+            or not rng.chance(shortening)
+        ):
+            return envelope
+        entries = message.entries[: rng.pick((0, rng.below(len(message.entries))))]
+        return envelope._replace(message=msgspec.structs.replace(message, entries=entries))
 
     def messages_in_flight(self) -> list[Message]:
         """Return the messages that have not arrived yet, except snapshots."""

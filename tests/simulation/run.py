@@ -35,26 +35,28 @@ class SeedResult:
     projections: bool = False
     commands: tuple[str, ...] = ()
     """The operator's commands and their outcomes, in a run with `--commands`."""
+    basic: bool = False
 
     @property
     def command(self) -> str:
         """The command line that reproduces the run."""
         options = " PROJECTIONS=1" * self.projections + " ARGS=--commands" * bool(self.commands)
+        options += " ARGS=--basic" * self.basic
         return f"make simulate SEED={self.seed}{options}"
 
 
-def run_seed(seed: int, *, trace: Trace | None = None, projections: bool = False) -> SeedResult:
+def run_seed(seed: int, *, trace: Trace | None = None, projections: bool = False, basic: bool = False) -> SeedResult:
     """Run one seed to its end or its first failure."""
-    world = World(seed, trace=trace, projections=projections)
+    world = World(seed, trace=trace, projections=projections, basic=basic)
     try:
         world.start()
         world.run(world.scenario.moves)
         heal_and_check_recovery(world)
     except Exception as error:  # noqa: BLE001 - whatever it is, the seed that led there must be named
-        return SeedResult(seed, world.events, f"{type(error).__name__}: {error}", projections)
+        return SeedResult(seed, world.events, f"{type(error).__name__}: {error}", projections, basic=basic)
     finally:
         world.model.close()
-    return SeedResult(seed, world.events, projections=projections)
+    return SeedResult(seed, world.events, projections=projections, basic=basic)
 
 
 def run_commands(seed: int) -> SeedResult:
@@ -67,9 +69,11 @@ def run_commands(seed: int) -> SeedResult:
     return SeedResult(seed, len(world.lines), failure, commands=tuple(world.lines))
 
 
-def run_seeds(seeds: Iterable[int], *, projections: bool = False, commands: bool = False) -> list[SeedResult]:
+def run_seeds(
+    seeds: Iterable[int], *, projections: bool = False, commands: bool = False, basic: bool = False
+) -> list[SeedResult]:
     """Run seeds one after the other."""
-    return [run_commands(seed) if commands else run_seed(seed, projections=projections) for seed in seeds]
+    return [run_commands(seed) if commands else run_seed(seed, projections=projections, basic=basic) for seed in seeds]
 
 
 def format_failure(outcome: SeedResult, *, steps_max: int = TRACE_STEPS) -> str:
@@ -78,7 +82,7 @@ def format_failure(outcome: SeedResult, *, steps_max: int = TRACE_STEPS) -> str:
         steps = "\n".join(outcome.commands[-steps_max:])
         return f"{steps}\n{outcome.failure}\nREPRODUCE: {outcome.command}"
     trace = Trace(lines_max=steps_max)
-    rerun = run_seed(outcome.seed, trace=trace, projections=outcome.projections)
+    rerun = run_seed(outcome.seed, trace=trace, projections=outcome.projections, basic=outcome.basic)
     steps = "\n".join(trace.lines)
     return f"{steps}\n{rerun.failure}\nREPRODUCE: {outcome.command}"
 
@@ -92,6 +96,7 @@ def main() -> int:
     parser.add_argument("--jobs", type=int, default=1, help="processes")
     parser.add_argument("--projections", action="store_true", help="with real events, folded on every node; slower")
     parser.add_argument("--commands", action="store_true", help="operators' commands in any order, on whole nodes")
+    parser.add_argument("--basic", action="store_true", help="only the basic faults, as kept seeds of that kind need")
     parser.add_argument("--steps", type=int, default=TRACE_STEPS, help="how many steps before a failure are shown")
     parser.add_argument("--digest", action="store_true", help="print a digest of the whole trace of the first seed")
     parser.add_argument("--until-failure", action="store_true", help="stop at the first failure")
@@ -104,7 +109,7 @@ def main() -> int:
         return 1 if outcome.failure else 0
     if arguments.digest:
         trace = Trace()
-        outcome = run_seed(arguments.seed, trace=trace, projections=arguments.projections)
+        outcome = run_seed(arguments.seed, trace=trace, projections=arguments.projections, basic=arguments.basic)
         sys.stdout.write(f"{trace.digest()} {outcome.events} events\n")
         return 1 if outcome.failure else 0
     return _run_many(arguments)
@@ -133,12 +138,12 @@ def _run_many(arguments: argparse.Namespace) -> int:
 
 def _iter_results(arguments: argparse.Namespace) -> Iterator[SeedResult]:
     seeds = range(arguments.seed, arguments.seed + arguments.count)
+    work = partial(run_seeds, projections=arguments.projections, commands=arguments.commands, basic=arguments.basic)
     if arguments.jobs == 1:
         for seed in seeds:
-            yield from run_seeds([seed], projections=arguments.projections, commands=arguments.commands)
+            yield from work([seed])
         return
     chunks = [seeds[start : start + SEEDS_PER_CHUNK] for start in range(0, len(seeds), SEEDS_PER_CHUNK)]
-    work = partial(run_seeds, projections=arguments.projections, commands=arguments.commands)
     with ProcessPoolExecutor(arguments.jobs) as pool:
         try:
             for outcomes in pool.map(work, chunks):

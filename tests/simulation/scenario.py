@@ -4,7 +4,7 @@ All of them are drawn from the seed. A run with every kind of fault finds differ
 so most kinds are left out of any one run.
 """
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from engram.log.consensus.config import RaftConfig
 from engram.log.consensus.storage import Storage
@@ -47,6 +47,9 @@ FAULT_NAMES = (
 )
 """Names of methods of `faults.Nemesis`. A fault that is listed twice occurs twice as often."""
 
+LEADER_FAULT_NAMES = ("leave_stale_tail", "pause_between_reads")
+"""Faults after which a leader has been replaced without knowing it. Most mistakes in Raft do harm only then."""
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Scenario:
@@ -87,6 +90,8 @@ class Scenario:
     """The share of requests that are reads."""
     client_timeout_us: int
     """How long a client waits for a response before it tries another node."""
+    shortening: float = 0.0
+    """The probability that an append arrives with only its first entries, or with none."""
 
     def build_raft_config(self, node_id: int, storage: Storage, rng: SeededRandom, *, applied: int) -> RaftConfig:
         """Return the configuration of a node's Raft core for this scenario."""
@@ -107,7 +112,7 @@ class Scenario:
 
 
 def draw_scenario(rng: SeededRandom, *, moves: int | None = None) -> Scenario:
-    """Return a random scenario drawn from `rng`."""
+    """Return a random scenario with the basic faults, drawn from `rng`."""
     size = rng.pick((1, 2, 3, 3, 3, 4, 4, 5, 5, 6, 7))
     spares = rng.below(8 - size) if size > 1 else 2 + rng.below(3)
     is_fair = rng.chance(0.15)
@@ -138,6 +143,19 @@ def draw_scenario(rng: SeededRandom, *, moves: int | None = None) -> Scenario:
         read_share=rng.pick((0.1, 0.3, 0.8)),
         client_timeout_us=rng.pick((100_000, 400_000, 1_500_000)),
     )
+
+
+def add_further_faults(scenario: Scenario, rng: SeededRandom) -> Scenario:
+    """Return `scenario` with shortened appends, and with more leaders that are replaced unnoticed.
+
+    A new kind of fault belongs here. One more draw in `draw_scenario` would give each of the basic seeds in `kept_seeds.txt`
+    another history than the one that it is kept for.
+    """
+    fault_names = scenario.fault_names
+    for fault_name in LEADER_FAULT_NAMES:
+        if rng.chance(0.4):
+            fault_names += (fault_name,) * (1 + len(scenario.fault_names) // 3)
+    return replace(scenario, fault_names=fault_names, shortening=rng.pick((0.0, 0.1, 0.5)))
 
 
 def _draw_fault_names(rng: SeededRandom) -> tuple[str, ...]:

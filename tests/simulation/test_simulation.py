@@ -8,6 +8,7 @@ import random
 import subprocess
 import sys
 import time
+from collections.abc import Sequence
 from pathlib import Path
 
 import pytest
@@ -15,7 +16,7 @@ import pytest
 from engram.log.consensus import elections
 from engram.log.consensus.raft import Raft
 from engram.log.consensus.raftlog import RaftLog
-from engram.log.consensus.types import Message, MessageType
+from engram.log.consensus.types import Entry, Message, MessageType
 from engram.projections.state_machine.key_state import ApiKey
 from tests.simulation.run import SeedResult, format_failure, run_seed
 
@@ -34,7 +35,7 @@ PART_S = 5.0
 """On a slow machine, each part of the fresh seeds with projections stops after this time, however many it has run."""
 
 BUG_SEEDS = range(1, 400)
-"""An injected bug must be found within these seeds; most need fewer than ten."""
+"""An injected bug must be found within these seeds; most need fewer than fifty."""
 
 
 def load_regression_seeds(kind: str) -> list[int]:
@@ -42,6 +43,10 @@ def load_regression_seeds(kind: str) -> list[int]:
         line.split() for line in REGRESSION_SEEDS_FILE.read_text().splitlines() if line and not line.startswith("#")
     ]
     return [int(line[0]) for line in lines if line[1] == kind]
+
+
+def list_regression_seeds(*kinds: str) -> list[tuple[str, int]]:
+    return [(kind, seed) for kind in kinds for seed in load_regression_seeds(kind)]
 
 
 def check(outcome: SeedResult) -> None:
@@ -54,15 +59,15 @@ def fresh_seed() -> int:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", load_regression_seeds("core"))
-def test_regression_seeds_pass(seed: int) -> None:
-    check(run_seed(seed))
+@pytest.mark.parametrize(("kind", "seed"), list_regression_seeds("core", "basic"))
+def test_regression_seeds_pass(kind: str, seed: int) -> None:
+    check(run_seed(seed, basic=kind == "basic"))
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", load_regression_seeds("projections"))
-def test_regression_seeds_with_projections_pass(seed: int) -> None:
-    check(run_seed(seed, projections=True))
+@pytest.mark.parametrize(("kind", "seed"), list_regression_seeds("projections", "basic-projections"))
+def test_regression_seeds_with_projections_pass(kind: str, seed: int) -> None:
+    check(run_seed(seed, projections=True, basic=kind == "basic-projections"))
 
 
 def check_fresh_seeds(count: int, *options: str) -> None:
@@ -164,6 +169,20 @@ def test_detects_commit_of_older_term_by_counting(monkeypatch: pytest.MonkeyPatc
     monkeypatch.setattr(RaftLog, "maybe_commit", maybe_commit)
 
     assert find_first_failure().failure
+
+
+def test_detects_commit_of_one_unverified_entry(monkeypatch: pytest.MonkeyPatch) -> None:
+    careful = RaftLog.maybe_append
+
+    def maybe_append(log: RaftLog, index: int, term: int, entries: Sequence[Entry], commit: int) -> int | None:
+        verified_index = careful(log, index, term, entries, commit)
+        if verified_index is not None:
+            log.commit_to(min(commit, verified_index + 1, log.last_index))
+        return verified_index
+
+    monkeypatch.setattr(RaftLog, "maybe_append", maybe_append)
+
+    assert "that is another entry" in find_first_failure().failure
 
 
 def test_detects_write_accepted_after_key_revocation(monkeypatch: pytest.MonkeyPatch) -> None:
