@@ -111,6 +111,18 @@ test("an overloaded read pauses before it asks the next member", async () => {
   assert.equal(requestCount, 1);
 });
 
+test("an overloaded write pauses, and asks only the same node", async () => {
+  const problem = { type: "x", title: "x", status: 503, detail: "busy", code: "overloaded", request_id: "r" };
+  const hosts = [];
+  const fetch = (url) => {
+    hosts.push(new URL(url).host);
+    return Promise.resolve(new Response(JSON.stringify(problem), { status: 503, headers: { "Retry-After": "1" } }));
+  };
+  const session = new Engram({ url: ["http://a:1", "http://b:1"], fetch, timeoutMs: 2_000 }).session("s");
+  await assert.rejects(() => session.add("Is the ferry late?"), { code: "overloaded" });
+  assert.deepEqual(hosts, [hosts[0], hosts[0]]);
+});
+
 test("an abort ends a stream of events, on which nothing happens", async () => {
   const controller = new AbortController();
   const events = new Engram().events({ after: Number.MAX_SAFE_INTEGER, signal: controller.signal });

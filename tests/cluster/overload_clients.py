@@ -6,6 +6,7 @@ import random
 import time
 from collections import Counter, defaultdict, deque
 from collections.abc import Sequence
+from http import HTTPStatus
 from typing import NamedTuple
 
 import httpx2
@@ -24,6 +25,8 @@ from tests.cluster.waiting import pause
 CALL_TIMEOUT_S = 30.0
 """The clients' default."""
 
+UNKNOWN = "outcome unknown"
+
 
 class Turn(NamedTuple):
     """How a turn ended: `right`, `degraded`, `refused`, or a fault in words."""
@@ -35,18 +38,22 @@ class Turn(NamedTuple):
 class ChatClients:
     """A client for each user. A user who is still waiting asks on in the same chat, or with `opens_chats` in another."""
 
-    def __init__(self, load: ChatLoad, ports: Sequence[int], rng: random.Random, *, opens_chats: bool) -> None:
+    def __init__(
+        self, load: ChatLoad, users: Sequence[str], ports: Sequence[int], rng: random.Random, *, opens_chats: bool
+    ) -> None:
         urls = [f"http://127.0.0.1:{port}" for port in ports]
         self._load = load
         self._rng = rng
         self._opens_chats = opens_chats
-        self._nodes = {user: NodePool(urls, rng) for user in load.users}
-        self._users = itertools.cycle(load.users)
+        self._nodes = {user: NodePool(urls, rng) for user in users}
+        self._users = itertools.cycle(users)
         self._numbers = itertools.count()
         self._idle_chats: defaultdict[str, list[str]] = defaultdict(list)
         self._idle_connections: defaultdict[str, deque[HttpConnection]] = defaultdict(deque)
         self.acknowledged: defaultdict[str, list[str]] = defaultdict(list)
         """The ids of the messages, by their chats."""
+        self._unknown_ids: set[str] = set()
+        """Those that may or may not be stored."""
         self.attempts_s: defaultdict[str, list[float]] = defaultdict(list)
         """How long requests took, by their kind and status."""
 
@@ -54,6 +61,23 @@ class ChatClients:
         for connections in self._idle_connections.values():
             while connections:
                 connections.pop().close()
+
+    @property
+    def refusal_count(self) -> int:
+        """How many requests were refused, also if a later attempt succeeded."""
+        return sum(len(times_s) for kind, times_s in self.attempts_s.items() if kind.endswith("503"))
+
+    @property
+    def unanswered_share(self) -> float:
+        """The share of the stored questions that have no answer."""
+        roles = Counter(message_id.partition("-")[0] for ids in self.acknowledged.values() for message_id in ids)
+        return 1 - roles["assistant"] / max(roles["user"], 1)
+
+    async def write_question(self) -> Turn:
+        """Add a question, and nothing else."""
+        user = next(self._users)
+        await self._add(user, f"{user}-chat", "user", next(self._load.questions))
+        return Turn("right", time.perf_counter())
 
     async def play_turn(self) -> Turn:
         """Add a question, read its prompt, and add an answer."""
@@ -65,9 +89,10 @@ class ChatClients:
         try:
             outcome = await self._converse(user, chat)
         except OutcomeUnknownError:
-            outcome = "outcome unknown"
+            outcome = UNKNOWN
         except EngramError as error:
             outcome = "refused" if error.code == "overloaded" else f"failed: {error.code or 'no answer'}"
+            outcome += f" ({error})" if error.status == HTTPStatus.BAD_REQUEST else ""
         idle.append(chat)
         return Turn(outcome, time.perf_counter())
 
@@ -78,7 +103,7 @@ class ChatClients:
             for chat, ids in self.acknowledged.items():
                 stored = Counter(await _list_message_ids(connection, chat))
                 wrong["lost"] += (Counter(ids) - stored).total()
-                wrong["doubled or unacknowledged"] += (stored - Counter(ids)).total()
+                wrong["doubled or unacknowledged"] += (stored - Counter(ids) - Counter(self._unknown_ids)).total()
         return +wrong
 
     async def _converse(self, user: str, chat: str) -> str:
@@ -92,9 +117,13 @@ class ChatClients:
         return "degraded" if prompt.get("degraded") else "right"
 
     async def _add(self, user: str, chat: str, role: str, text: str) -> int:
-        message = {"id": f"m{next(self._numbers)}", "role": role, "content": text, "session": {"user_id": user}}
+        message = {"id": f"{role}-{next(self._numbers)}", "role": role, "content": text, "session": {"user_id": user}}
         ids = self.acknowledged[chat]
-        response = await self._call(user, routes.ADD_MESSAGES, f"/sessions/{chat}/messages", message)
+        try:
+            response = await self._call(user, routes.ADD_MESSAGES, f"/sessions/{chat}/messages", message)
+        except OutcomeUnknownError:
+            self._unknown_ids.add(message["id"])
+            raise
         ids.append(message["id"])
         return int(get_header(response, b"engram-index"))
 

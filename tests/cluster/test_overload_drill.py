@@ -10,19 +10,25 @@ from types import SimpleNamespace
 import pytest
 
 from tests.cluster.cluster_process import Cluster, ClusterOptions
-from tests.cluster.overload_clients import ChatClients
-from tests.cluster.overload_drill import Figures, overload
+from tests.cluster.overload_clients import UNKNOWN, ChatClients
+from tests.cluster.overload_drill import Figures, Phase, overload
 
-PASSING = Figures(20, 14, Counter(right=9, refused=90), 19, Counter(right=9), 0, Counter())
+CALM = Phase(20, 0.01, 2.0, Counter(right=400))
+BUSY = Phase(10, 0.014, 1.7, Counter(right=900, refused=1099, **{UNKNOWN: 1}), 0.04, 5000)
+PASSING = Figures(CALM, BUSY, CALM, {"writers": 0}, 0, Counter())
 
 
 @pytest.mark.parametrize(
     "fault",
     [
-        {"rate": 13},
-        {"outcomes": Counter(["outcome unknown"])},
-        {"capacity_after": 10},
-        {"outcomes_after": Counter(["refused"])},
+        {"overload": BUSY._replace(turn_cpu_s=0.015)},
+        {"overload": BUSY._replace(cores=1.5)},
+        {"overload": BUSY._replace(unanswered_share=0.06)},
+        {"overload": BUSY._replace(outcomes=Counter({"right": 900, UNKNOWN: 1}))},
+        {"overload": BUSY._replace(outcomes=Counter(["failed: malformed_request"]))},
+        {"after": CALM._replace(turn_cpu_s=0.015)},
+        {"after": CALM._replace(outcomes=Counter(["refused"]))},
+        {"spared_refusals": {"writers": 1}},
         {"elections": 1},
         {"wrong_writes": Counter(["lost"])},
     ],
@@ -40,9 +46,9 @@ async def test_a_burst_of_turns_is_served_and_each_write_is_stored_once(tmp_path
     )
     async with Cluster.running(tmp_path, ClusterOptions()) as cluster:
         ports = list(cluster.ports.values())
-        with closing(ChatClients(load, ports, random.Random(1), opens_chats=True)) as clients:
-            _, outcomes = await overload(clients, turns_per_s=400, seconds=0.5)
+        with closing(ChatClients(load, load.users, ports, random.Random(1), opens_chats=True)) as clients:
+            turns = await overload(clients, turns_per_s=400, seconds=0.5)
         await cluster.wait_settled(cluster.ports)
 
-        assert outcomes == {"right": 200}
+        assert Counter(turn.outcome for turn in turns) == {"right": 200}
         assert [await clients.count_wrong_writes(port) for port in ports] == [{}] * 3
