@@ -23,7 +23,8 @@ from tests.projections.histories import (
     to_entries,
     unpinned,
 )
-from tests.property.test_projections import HISTORIES, fold_to_digests
+from tests.property.comparing import assert_same_state
+from tests.property.test_projections import HISTORIES, fold_to_state
 
 
 async def fully_erased_log(entries: Sequence[Entry], up_to: int) -> list[Entry]:
@@ -65,7 +66,10 @@ def test_fold_up_to_any_index_matches_the_fully_erased_log(
 
         left = await redacted_entries(log, index)
 
-        assert await fold_to_digests(left) == await fold_to_digests(expected)
+        redacted = await fold_to_state(left)
+        assert_same_state(
+            await fold_to_state(expected), redacted, "the redacted log folds as the fully erased one does"
+        )
         assert log.committed == before, "the log is only read"
 
     asyncio.run(check())

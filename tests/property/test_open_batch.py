@@ -13,6 +13,7 @@ from hypothesis import strategies as st
 from engram.events import Event, SessionCreated
 from engram.projections.primary.store import PrimaryStore
 from tests.projections.histories import Entry, deferring_store, open_store, scratch_folder
+from tests.property.comparing import FoldedState, assert_same_state, read_folded_state
 from tests.property.test_projections import ENTRIES, SESSIONS, as_log, message_events, worker_events
 from tests.property.test_tenant_usage import TENANTS, of_tenant
 
@@ -32,15 +33,15 @@ async def observe(store: PrimaryStore) -> object:
     return sessions, store.keyring.usage, store.applied_index, store.last_at_ms, store.now_ms
 
 
-async def restart_after_kill(folder: Path, entries: Sequence[Entry]) -> dict[str, str]:
-    """Return the digests of a copy of the files as they are, once it has folded what it lacks of `entries`."""
+async def restart_after_kill(folder: Path, entries: Sequence[Entry]) -> FoldedState:
+    """Return the state of a copy of the files as they are, once it has folded what it lacks of `entries`."""
     with scratch_folder() as parent:
         store = await open_store(shutil.copytree(folder, Path(parent) / "copy"))
         if rest := entries[store.applied_index :]:
             await store.apply(rest)
-        digests = await store.digest()
+        state = await read_folded_state(store, entries)
         await store.close()
-        return digests
+        return state
 
 
 @pytest.mark.slow
@@ -69,7 +70,10 @@ def test_deferred_writes_change_nothing_that_a_reader_sees(
                     case "read":
                         assert await deferring.counts() == await plain.counts()
                     case "kill":
-                        assert await restart_after_kill(folder, entries[: start + size]) == await plain.digest()
-            assert await deferring.digest() == await plain.digest()
+                        folded = entries[: start + size]
+                        restarted = await restart_after_kill(folder, folded)
+                        assert_same_state(await read_folded_state(plain, folded), restarted, "a kill loses nothing")
+            expected, deferred = await read_folded_state(plain, entries), await read_folded_state(deferring, entries)
+            assert_same_state(expected, deferred, "deferred writes change nothing that readers see")
 
     asyncio.run(compare())

@@ -40,6 +40,7 @@ from tests.projections.histories import (
     unpinned,
     vector,
 )
+from tests.property.comparing import FoldedState, assert_same_state, read_folded_state
 
 SESSIONS = st.sampled_from(["s1", "s2"])
 MESSAGES = st.sampled_from(["m1", "m2", "m3", "m4"])
@@ -180,29 +181,26 @@ ENTRIES = st.one_of(
 HISTORIES = st.lists(ENTRIES, min_size=1, max_size=25).map(as_log)
 
 
-async def fold_to_digests(entries: Sequence[Entry], *, batch: int = 1024) -> dict[str, str]:
-    """Return the digest of a fresh store that has folded `entries`."""
+async def fold_to_state(entries: Sequence[Entry], *, batch: int = 1024) -> FoldedState:
+    """Return the state of a fresh store that has folded `entries`."""
     with scratch_folder() as folder:
         store = await open_store(Path(folder))
         await apply(store, entries, batch=batch)
-        digest = await store.digest()
+        state = await read_folded_state(store, entries)
         await store.close()
-        return digest
+        return state
 
 
 @pytest.mark.slow
 @given(HISTORIES, st.integers(1, 6))
 def test_any_split_into_batches_folds_to_the_same_state(entries: list[Entry], batch: int) -> None:
-    async def both() -> tuple[dict[str, str], dict[str, str]]:
-        return await fold_to_digests(entries), await fold_to_digests(entries, batch=batch)
+    whole, split = asyncio.run(fold_to_state(entries)), asyncio.run(fold_to_state(entries, batch=batch))
 
-    whole, split = asyncio.run(both())
-
-    assert whole == split
+    assert_same_state(whole, split, f"batches of {batch} fold to the same state as one batch")
 
 
-async def fold_and_erase(entries: Sequence[Entry], every: int) -> tuple[MemoryLog, dict[str, str]]:
-    """Fold `entries`, erasing after so many of them; return the log that is left, and the digest of what was folded."""
+async def fold_and_erase(entries: Sequence[Entry], every: int) -> tuple[MemoryLog, FoldedState]:
+    """Fold `entries`, erasing after so many of them; return the log that is left, and the state of what was folded."""
     log = MemoryLog(entries)
     with scratch_folder() as folder:
         store = await open_store(Path(folder))
@@ -211,9 +209,20 @@ async def fold_and_erase(entries: Sequence[Entry], every: int) -> tuple[MemoryLo
             await store.apply(entries[start : start + every])
             while await eraser.erase_log_batch():
                 pass
-        digest = await store.digest()
+        state = await read_folded_state(store, entries)
         await store.close()
-    return log, digest
+    return log, state
+
+
+async def check_erased_history(entries: Sequence[Entry], every: int) -> None:
+    """Check that erasing after so many entries changes neither the store, nor what the log folds to."""
+    log, state = await fold_and_erase(entries, every)
+    assert_same_state(await fold_to_state(entries), state, "erasing changes nothing that readers see")
+    assert_same_state(state, await fold_to_state(log.committed), "the erased log folds to the same state")
+
+
+fold_to_digests = fold_to_state
+"""The name by which `tests/import_export` knows it."""
 
 
 THE_SAME_TEXT_PINNED_AGAIN_AT_ONCE = to_entries([[pinned("f1"), unpinned("f1"), pinned("f2")]])
@@ -236,15 +245,7 @@ ORDINALS_BEHIND_A_DELETION = to_entries([appended("m1"), appended("m2"), deleted
 @example(PINNED_TWICE_UNDER_ONE_ID, 8)
 def test_an_erased_history_folds_to_the_same_state_as_the_full_one(entries: list[Entry], every: int) -> None:
     """`every`: the eraser runs after so many entries, so some are rewritten once and some again."""
-
-    async def both() -> tuple[dict[str, str], dict[str, str], MemoryLog]:
-        log, digests = await fold_and_erase(entries, every)
-        assert digests == await fold_to_digests(entries), "erasing changed what readers see"
-        return digests, await fold_to_digests(log.committed), log
-
-    full, rest, log = asyncio.run(both())
-
-    assert full == rest, [entry.data for entry in log.committed]
+    asyncio.run(check_erased_history(entries, every))
 
 
 EVERYTHING_FORGOTTEN = [

@@ -10,7 +10,8 @@ from hypothesis import strategies as st
 from engram.events import MessageAppended, RecallVectorsAdded, RecordPut, decode
 from engram.projections.eraser import Eraser
 from tests.projections.histories import MemoryLog, appended, apply, deleted, open_store, scratch_folder
-from tests.property.test_projections import as_log, fold_and_erase, fold_to_digests
+from tests.property.comparing import assert_same_state
+from tests.property.test_projections import as_log, fold_and_erase, fold_to_state
 from tests.property.test_records import CURRENT_INDEX, FORGOTTEN, close, put, record_changes, with_current_indexes
 from tests.property.test_retention import reduce
 
@@ -52,15 +53,19 @@ NOTE_OF_TWO_MESSAGES = add_vectors(
 def test_batches_erasure_and_retention_change_nothing_that_readers_see(history, every) -> None:
     async def check():
         entries = as_log(with_current_indexes(history))
-        expected = await fold_to_digests(entries)
-        log, digests = await fold_and_erase(entries, every)
-        assert digests == expected == await fold_to_digests(log.committed)
+        expected = await fold_to_state(entries)
+        log, state = await fold_and_erase(entries, every)
+        assert_same_state(expected, state, "erasing changes nothing that readers see")
+        assert_same_state(expected, await fold_to_state(log.committed), "the erased log folds to the same state")
         with scratch_folder() as folder:
             store = await open_store(Path(folder))
             await apply(store, log.committed)
             await reduce(store, log, len(entries))
             await store.close()
-        assert (await fold_to_digests(log.committed)).get("recall_vectors") == expected.get("recall_vectors")
+        reduced = await fold_to_state(log.committed)
+        assert_same_state(
+            expected.only("recall_vectors"), reduced.only("recall_vectors"), "the reduced log keeps the vectors"
+        )
 
     asyncio.run(check())
 

@@ -28,7 +28,8 @@ from tests.projections.histories import (
     session_deleted,
     unpinned,
 )
-from tests.property.test_projections import ENTRIES, EVERYTHING_FORGOTTEN, as_log, fold_to_digests
+from tests.property.comparing import assert_same_state, read_folded_state
+from tests.property.test_projections import ENTRIES, EVERYTHING_FORGOTTEN, as_log, fold_to_state
 
 SESSIONS = st.sampled_from(["s1", "s2"])
 MESSAGES = st.sampled_from(["m1", "m2", "m3"])
@@ -119,10 +120,8 @@ def test_a_reduced_history_folds_to_the_same_state_at_every_index_from_the_horiz
             await reduce(store, log, case.horizon, case.chosen)
             await store.close()
         for index in {case.horizon, (case.horizon + len(case.entries)) // 2, len(case.entries)}:
-            left = log.committed[:index]
-            assert await fold_to_digests(left) == await fold_to_digests(case.entries[:index]), [
-                entry.data for entry in left
-            ]
+            full, reduced = await fold_to_state(case.entries[:index]), await fold_to_state(log.committed[:index])
+            assert_same_state(full, reduced, f"the log, reduced up to {case.horizon}, folds to the same state")
 
     asyncio.run(check())
 
@@ -174,10 +173,12 @@ def test_retention_and_erasure_do_not_interfere(case: Case, order: list[str], ev
                         await reduce(store, log, min(store.applied_index, case.horizon), case.chosen)
                     else:
                         await erase_all(log, store)
-            digests = await store.digest()
+            state = await read_folded_state(store, case.entries)
             await store.close()
-        assert digests == await fold_to_digests(case.entries)
-        assert await fold_to_digests(log.committed) == digests, [entry.data for entry in log.committed]
+        assert_same_state(
+            await fold_to_state(case.entries), state, "reducing and erasing change nothing that readers see"
+        )
+        assert_same_state(state, await fold_to_state(log.committed), "what is left of the log folds to the same state")
 
     asyncio.run(check())
 
