@@ -2,6 +2,7 @@
 
 import asyncio
 import logging
+from http import HTTPStatus
 
 from aiohttp import StreamReader, http_exceptions, web
 from aiohttp.abc import AbstractStreamWriter
@@ -19,6 +20,7 @@ from engram.api.http.connection_limits import (
 )
 from engram.api.http.errors import MalformedRequestError
 from engram.api.http.open_streams import ENDLESS_STREAM_KEY
+from engram.errors import EngramError, FatalError
 
 _log = logging.getLogger(__name__)
 
@@ -204,15 +206,23 @@ class ClientConnection(HttpProtocol):
     def handle_error(
         self,
         request: web.BaseRequest,
-        status: int = 500,  # noqa: ARG002 - the error says it better
+        status: int = 500,
         exc: BaseException | None = None,
         message: str | None = None,  # noqa: ARG002 - ours says more
     ) -> web.StreamResponse:
-        """Answer a request that aiohttp could not parse."""
-        _log.debug("unreadable request", extra={"reason": type(exc).__name__})
+        """Answer a request that aiohttp could not parse, or whose handler has raised outside the application."""
+        error: EngramError
+        if status == HTTPStatus.BAD_REQUEST:
+            _log.debug("unreadable request", extra={"reason": type(exc).__name__})
+            error = _describe_parse_error(exc)
+        elif isinstance(exc, EngramError):
+            error = exc
+        else:
+            _log.error("request failed", exc_info=exc)
+            error = FatalError(type(exc).__name__)
         if request.writer.output_size > 0:
             raise ConnectionError("the answer had begun")
-        return self._application.reject_unparsed_request(_describe_parse_error(exc))
+        return self._application.reject_unparsed_request(error)
 
 
 def _end_body(body: StreamReader, *, has_reader: bool) -> None:

@@ -69,14 +69,22 @@ class ReverseProxy:
         return response
 
     async def _connect(self, *, is_secure: bool) -> tuple[StreamReader, StreamWriter]:
+        try:
+            ours = self._send_connection(is_secure=is_secure)
+        except OSError as error:  # it takes no more, or this process has no file descriptor left
+            raise OverloadedError("too many requests wait for the node's main process") from error
+        return await asyncio.open_unix_connection(sock=ours, limit=HEAD_BYTES_MAX)  # type: ignore[attr-defined, no-any-return, unused-ignore]  # not on Windows
+
+    def _send_connection(self, *, is_secure: bool) -> socket.socket:
+        """Hand one end of a new connection to the main process, and return the other."""
         ours, theirs = socket.socketpair()
         with theirs:
             try:
                 send_fd(self._fd_socket, theirs.fileno(), is_secure=is_secure)
-            except OSError as error:
+            except OSError:
                 ours.close()
-                raise OverloadedError("too many requests wait for the node's main process") from error
-        return await asyncio.open_unix_connection(sock=ours, limit=HEAD_BYTES_MAX)  # type: ignore[attr-defined, no-any-return, unused-ignore]  # not on Windows
+                raise
+        return ours
 
 
 class _DisconnectWatcher:

@@ -1,10 +1,12 @@
 """Requests that one process passes on to the HTTP server of another, here in one process."""
 
 import asyncio
+import errno
 import socket
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 from aiohttp import web
@@ -93,6 +95,28 @@ async def test_client_is_disconnected_if_no_response_comes(tmp_path: Path) -> No
 
             async with asyncio.timeout(10):
                 assert await reader.read() == b""
+
+            writer.close()
+            await server.stop()
+
+
+@pytest.mark.parametrize(
+    ("error", "status"), [(OSError(errno.EMFILE, "Too many open files"), b"503"), (KeyError("a bug"), b"500")]
+)
+async def test_a_failure_of_the_node_is_not_the_clients_mistake(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, error: Exception, status: bytes
+) -> None:
+    ours, theirs = pair()
+    with ours, theirs:
+        async with running_node(tmp_path) as node:
+            server = server_of(node, ReverseProxy(ours))
+            await server.start()
+            reader, writer = await asyncio.open_connection("127.0.0.1", server.port)
+            monkeypatch.setattr(socket, "socketpair", Mock(side_effect=error))
+            writer.write(request("GET", "/health"))
+
+            async with asyncio.timeout(10):
+                assert (await reader.readline()).split()[1] == status
 
             writer.close()
             await server.stop()
