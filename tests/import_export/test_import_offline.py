@@ -25,7 +25,7 @@ from tests.projections.histories import (
     session_deleted,
     to_entries,
 )
-from tests.property.test_projections import HISTORIES, fold_and_erase, fold_to_digests
+from tests.property.test_projections import HISTORIES, fold_and_erase, fold_to_state
 
 NOW_MS = 1_800_000_000_000
 
@@ -47,7 +47,7 @@ def imported(*exports: bytes, size: int = 1 << 20) -> list[Entry]:
 @given(HISTORIES, st.integers(1, 500))
 def test_a_round_trip_gives_equal_digests(entries: list[Entry], size: int) -> None:
     async def digests(rows: Sequence[Entry]) -> tuple[dict[str, str], dict[str, str]]:
-        return await fold_to_digests(entries), await fold_to_digests(rows)
+        return await fold_to_state(entries), await fold_to_state(rows)
 
     rows = imported(exported(entries), size=size)
     source, copy = asyncio.run(digests(rows))
@@ -62,7 +62,7 @@ def test_a_round_trip_of_what_is_left_after_erasures_gives_equal_digests(entries
     async def digests() -> tuple[dict[str, str], dict[str, str], list[Entry]]:
         log, source_digests = await fold_and_erase(entries, every)
         rows = imported(await asyncio.to_thread(exported, log.committed))
-        return source_digests, await fold_to_digests(rows), rows
+        return source_digests, await fold_to_state(rows), rows
 
     source_digests, copy, rows = asyncio.run(digests())
 
@@ -95,7 +95,7 @@ def test_a_round_trip_while_others_write_and_erase_gives_equal_digests(
             return content
 
     async def digests(rows: Sequence[Entry]) -> tuple[dict[str, str], dict[str, str]]:
-        return await fold_to_digests(entries[: len(rows)]), await fold_to_digests(rows)
+        return await fold_to_state(entries[: len(rows)]), await fold_to_state(rows)
 
     rows = imported(asyncio.run(export_meanwhile()))
     source, copy = asyncio.run(digests(rows))
@@ -111,7 +111,7 @@ def test_export_and_its_continuation_equal_the_full_export(entries: list[Entry],
     """Their rows may differ: the whole still has what counted for nothing in a session that was deleted after the part."""
 
     async def digests(rows: Sequence[Entry]) -> tuple[dict[str, str], dict[str, str]]:
-        return await fold_to_digests(entries), await fold_to_digests(rows)
+        return await fold_to_state(entries), await fold_to_state(rows)
 
     cut = min(cut, len(entries))
     behind = msgspec.structs.replace(HEAD, after=cut)
@@ -126,9 +126,7 @@ def test_later_vectors_find_their_message_after_erased_entries() -> None:
     entries = [Entry(1, b""), Entry(2, b""), *to_entries([appended("x")] * 2 + [appended("m1"), embedded("m1", 3)])[2:]]
 
     async def digests() -> tuple[dict[str, str], dict[str, str]]:
-        return await fold_to_digests(entries), await fold_to_digests(
-            imported(await asyncio.to_thread(exported, entries))
-        )
+        return await fold_to_state(entries), await fold_to_state(imported(await asyncio.to_thread(exported, entries)))
 
     source, copy = asyncio.run(digests())
 

@@ -23,7 +23,7 @@ from tests.projections.histories import (
     scratch_folder,
     to_entries,
 )
-from tests.property.test_projections import HISTORIES, fold_to_digests
+from tests.property.test_projections import HISTORIES, fold_to_state
 
 
 class Step(NamedTuple):
@@ -105,7 +105,7 @@ def test_rows_equal_the_log_as_of_the_last_row(entries: list[Entry], steps: list
         assert [row.index for row in rows] == list(range(1, last + 1))
         assert last >= min(begin, len(entries)), "what was there when reading began"
         copy = [Entry(row.index, row.data) for row in rows]
-        return await fold_to_digests(copy), await fold_to_digests(entries[:last])
+        return await fold_to_state(copy), await fold_to_state(entries[:last])
 
     copied, expected = asyncio.run(both())
 

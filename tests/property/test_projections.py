@@ -221,10 +221,6 @@ async def check_erased_history(entries: Sequence[Entry], every: int) -> None:
     assert_same_state(state, await fold_to_state(log.committed), "the erased log folds to the same state")
 
 
-fold_to_digests = fold_to_state
-"""The name by which `tests/import_export` knows it."""
-
-
 THE_SAME_TEXT_PINNED_AGAIN_AT_ONCE = to_entries([[pinned("f1"), unpinned("f1"), pinned("f2")]])
 ANOTHER_TEXT_UNDER_THE_SAME_ID = to_entries(
     [

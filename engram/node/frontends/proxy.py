@@ -8,6 +8,7 @@ import asyncio
 import socket
 from asyncio import StreamReader, StreamWriter
 from collections.abc import AsyncIterator
+from contextlib import suppress
 from typing import Final, NamedTuple
 
 from aiohttp import hdrs, web
@@ -129,7 +130,7 @@ async def _forward_request(
     """
     uploading = None
     try:
-        writer.write(_format_request_head(request))
+        _write(writer, _format_request_head(request))
         if hdrs.EXPECT not in request.headers:
             uploading = tasks.create_task(_forward_request_body(request, writer))
         head = await _read_response_head(reader)
@@ -145,6 +146,14 @@ async def _forward_request(
             uploading.cancel()  # the main process has answered without the rest
 
 
+def _write(writer: StreamWriter, data: bytes) -> None:
+    """Raise ConnectionError if the main process has closed the connection, as it does beyond its limit."""
+    try:
+        writer.write(data)
+    except RuntimeError as error:  # uvloop's, for a closed transport
+        raise ConnectionError(str(error)) from None
+
+
 def _format_request_head(request: web.BaseRequest) -> bytes:
     """Return the head as the client sent it, without headers about its own connection, and with the client's address."""
     target = request.raw_path.encode("utf-8", "surrogateescape")
@@ -157,12 +166,13 @@ async def _forward_request_body(request: web.BaseRequest, writer: StreamWriter) 
     content, is_chunked = request.content, hdrs.TRANSFER_ENCODING in request.headers
     try:
         while part := await content.readany():
-            writer.write(b"%x\r\n%s\r\n" % (len(part), part) if is_chunked else part)
+            _write(writer, b"%x\r\n%s\r\n" % (len(part), part) if is_chunked else part)
             await writer.drain()
         if is_chunked:
-            writer.write(b"0\r\n\r\n")
+            _write(writer, b"0\r\n\r\n")
     except web.RequestPayloadError:  # the body ends too early: the main process answers with the error
-        writer.write_eof()
+        with suppress(RuntimeError):
+            writer.write_eof()
     except ConnectionError:
         pass  # the main process has answered, and reads no more
 

@@ -17,6 +17,7 @@ from engram.api.routes import ROUTES
 from engram.api.server import HttpConnectionRunner, HttpServer
 from engram.node.frontends.fd_passing import receive_connections
 from engram.node.frontends.proxy import ReverseProxy
+from engram.processes.event_loop import new_event_loop
 from tests.api.disconnects import HANG_UPS, HangUp, hang_up, run_uncollected, write_large_session
 from tests.api.node import Node, running_node
 from tests.api.wire import request
@@ -120,3 +121,32 @@ async def test_a_failure_of_the_node_is_not_the_clients_mistake(
 
             writer.close()
             await server.stop()
+
+
+def test_a_connection_that_the_main_process_has_closed_is_lost_and_no_failure(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    open_connection = asyncio.open_unix_connection
+
+    async def open_and_lose(**options):
+        reader, writer = await open_connection(**options)
+        writer.transport.abort()
+        await writer.wait_closed()
+        return reader, writer
+
+    async def write() -> bytes:
+        ours, theirs = pair()
+        with ours, theirs:
+            async with running_node(tmp_path) as node:
+                server = server_of(node, ReverseProxy(ours))
+                await server.start()
+                reader, writer = await asyncio.open_connection("127.0.0.1", server.port)
+                writer.write(request("POST", "/users/ann/messages", b"{}"))
+                answer = await asyncio.wait_for(reader.read(100), 10)
+                writer.close()
+                await server.stop()
+                return answer
+
+    monkeypatch.setattr(asyncio, "open_unix_connection", open_and_lose)
+    with asyncio.Runner(loop_factory=new_event_loop) as runner:
+        assert runner.run(write()) == b""
