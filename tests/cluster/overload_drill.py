@@ -1,6 +1,6 @@
 """Send five times the capacity in chat turns for a minute, to one node and to three, with the default settings.
 
-    make drill-overload                      about six minutes on a quiet machine; needs `make data`
+    make drill-overload                      about twelve minutes on a quiet machine; needs `make data`
     make drill-overload ARGS='--nodes 3'
 
 The users are those of `bench_chat`. The capacity is what eight clients achieve without a pause. It is measured before
