@@ -6,7 +6,6 @@ import socket
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from pathlib import Path
-from unittest.mock import Mock
 
 import pytest
 from aiohttp import web
@@ -107,13 +106,16 @@ async def test_client_is_disconnected_if_no_response_comes(tmp_path: Path) -> No
 async def test_a_failure_of_the_node_is_not_the_clients_mistake(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, error: Exception, status: bytes
 ) -> None:
+    def fail() -> None:
+        raise error
+
     ours, theirs = pair()
     with ours, theirs:
         async with running_node(tmp_path) as node:
             server = server_of(node, ReverseProxy(ours))
             await server.start()
             reader, writer = await asyncio.open_connection("127.0.0.1", server.port)
-            monkeypatch.setattr(socket, "socketpair", Mock(side_effect=error))
+            monkeypatch.setattr(socket, "socketpair", fail)
             writer.write(request("GET", "/health"))
 
             async with asyncio.timeout(10):
