@@ -6,10 +6,9 @@ from datetime import datetime, timedelta, tzinfo
 from engram.errors import InvalidError
 from engram.recall.context.layout.render import format_timestamp
 from engram.util.clock import EPOCH
-from engram.util.time_zones import make_fixed_zone
+from engram.util.time_zones import MINUTE_MS, make_fixed_zone
 
 _MILLISECOND = timedelta(milliseconds=1)
-_MINUTE_MS = 60_000
 
 RFC3339 = r"^\d{4}-\d{2}-\d{2}[Tt ]\d{2}:\d{2}:\d{2}(\.\d{1,9})?([Zz]|[+-]\d{2}:\d{2})$"
 _RFC3339_PATTERN = re.compile(RFC3339, re.ASCII)
@@ -72,5 +71,5 @@ def format_time(at_ms: int) -> str:
 
 def format_local_time(at_ms: int, offset_text: str) -> str:
     """Return `at_ms` as RFC 3339, to the millisecond, with an offset as `get_offset_text` returns it."""
-    local_ms = at_ms + _MINUTE_MS * (parse_utc_offset(offset_text) or 0)
+    local_ms = at_ms + MINUTE_MS * (parse_utc_offset(offset_text) or 0)
     return format_timestamp(local_ms).removesuffix("Z") + offset_text

@@ -82,12 +82,11 @@ def _name_period(
     inputs: ContextInputs, selection: Selection[SearchHit], unshowable: Collection[MessageKey]
 ) -> NamedPeriod | None:
     """A memory that is shown whole has all days."""
-    shared = inputs.sources.shared
-    is_whole = len(inputs.whole.shared) == len(shared) if shared else inputs.whole.has_own
-    if inputs.question is None or selection.period is None or is_whole:
+    if inputs.question is None or selection.period is None or inputs.is_shown_whole:
         return None
     days = describe_days(inputs.question.period, inputs.now_ms, inputs.sources.time_zone)
-    return NamedPeriod(days, [key for key in selection.period if key not in unshowable], is_shared=bool(shared))
+    keys = [key for key in selection.period if key not in unshowable]
+    return NamedPeriod(days, keys, is_shared=bool(inputs.sources.shared))
 
 
 def _find_unshowable(selected: Sequence[SearchHit], admitted: Sequence[SearchHit]) -> set[MessageKey]:

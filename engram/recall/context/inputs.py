@@ -200,6 +200,12 @@ class ContextInputs(NamedTuple):
         )
 
     @property
+    def is_shown_whole(self) -> bool:
+        """Whether the prompt has all messages of these sources: of each shared memory, or else of the user's own."""
+        shared = self.sources.shared
+        return len(self.whole.shared) >= len(shared) if shared else self.whole.has_own
+
+    @property
     def question_text(self) -> str:
         """The search query; empty if there is none."""
         return "" if self.question is None else self.question.text

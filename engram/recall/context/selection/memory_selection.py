@@ -260,9 +260,8 @@ class MemorySelector(NamedTuple):
         timeline = candidates.timeline
         within = is_user_row & timeline.days_mask(self.question.period, self.time_zone)
         is_hidden = timeline.frame.exchange_flags & self._hidden_flags != 0
-        return order_period(candidates, within & ~is_hidden), np.flatnonzero(within & is_hidden)[
-            -REPORTED_MAX:
-        ].tolist()
+        withheld = np.flatnonzero(within & is_hidden)[-REPORTED_MAX:]
+        return order_period(candidates, within & ~is_hidden), withheld.tolist()
 
     def _takes_period(self, rows: Sequence[int], matches: Sequence[RelevantMatch]) -> bool:
         """A prompt with guesses always does. Other callers would get the small talk of a month beside its three runs."""

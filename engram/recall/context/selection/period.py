@@ -5,6 +5,7 @@ from typing import Final
 
 import numpy as np
 
+from engram.recall.context.selection.actions import CHARACTERS_PER_TOKEN
 from engram.recall.context.selection.guess_ranking import ANSWER_CHARACTERS, USER_CHARACTERS, score_guesses
 from engram.recall.ranking.candidates import RankedCandidates, SelectedRow
 from engram.recall.ranking.scope_rows import Booleans
@@ -18,8 +19,6 @@ SHORT_LINE_TOKENS: Final = 16
 
 ANSWERED_MAX: Final = 4
 """... and their answers if it has no more messages than this."""
-
-CHARACTERS_PER_TOKEN: Final = 3
 
 
 def order_period(candidates: RankedCandidates, marked: Booleans) -> list[int]:

@@ -179,7 +179,10 @@ def _join_neighbours(
         both = None
         with suppress(ValueError, OverflowError):
             both = join(joined[-1], period, meanings, clock) if joined else None
-        joined[len(joined) - (both is not None) :] = [both or period]
+        if both is None:
+            joined.append(period)
+        else:
+            joined[-1] = both
     return joined
 
 

@@ -103,7 +103,8 @@ def _translate(matches: Sequence[re.Match[str]], dictionary: _Dictionary) -> Ite
         position += len(phrase or [match])
         yield from (Token(meaning, match.start(), matches[position - 1].end()) for meaning in meanings)
         is_short_month = meanings[-1] in MONTHS and len(match[0]) <= _SHORT_MONTH_LETTERS
-        position += is_short_month and words[position : position + 1] == ["."]
+        if is_short_month and words[position : position + 1] == ["."]:
+            position += 1
 
 
 def _classify(match: re.Match[str]) -> str:
