@@ -11,12 +11,14 @@ const LOOPBACK_HOSTS = new Set(["localhost", "127.0.0.1", "[::1]"]);
  */
 export class NodePool {
   urls: readonly string[];
+  /** Those that the program gave. The others were learned from a node. */
+  readonly givenUrls: readonly string[];
   #readNode = "";
   #leader = "";
   #hasResponded = false;
 
   constructor(urls: readonly string[]) {
-    this.urls = [...new Set(urls.map(checkNodeUrl))];
+    this.urls = this.givenUrls = [...new Set(urls.map(checkNodeUrl))];
     if (!this.urls.length) throw new InvalidError("url is empty; it takes one address of a node, or several");
   }
 
@@ -35,6 +37,7 @@ export class NodePool {
   /** Return the other nodes, in the order in which they are tried after `url` has failed. */
   fallbacksAfter(url: string): string[] {
     const index = this.urls.indexOf(url);
+    if (index < 0) return [...this.urls]; // it has been forgotten
     return [...this.urls.slice(index + 1), ...this.urls.slice(0, index)];
   }
 
@@ -52,10 +55,26 @@ export class NodePool {
     this.#leader = this.urls.find((url) => origins.includes(normalizeOrigin(url))) ?? this.#leader;
   }
 
-  /** Add the members that a node listed. */
-  addUrls(urls: readonly string[]): void {
-    this.urls = [...new Set([...this.urls, ...urls])];
+  /** Add the members that a node listed, except those at an address that only that node's machine can use. */
+  addMembers(urls: readonly string[], listedBy: string): void {
+    this.urls = [...new Set([...this.urls, ...urls.filter((url) => !isForeignLoopback(url, listedBy))])];
   }
+
+  /** Forget the members that were learned: another program has answered at one's address. */
+  returnToGiven(): void {
+    this.urls = this.givenUrls;
+    if (!this.urls.includes(this.#leader)) this.#leader = this.urls[0]!;
+    if (!this.urls.includes(this.#readNode)) this.#readNode = this.urls[0]!;
+  }
+}
+
+/** Return whether a node that was reached over a network names a loopback address. In a container, that is the app's own. */
+export function isForeignLoopback(url: string, namedBy: string): boolean {
+  return isLoopback(url) && !isLoopback(namedBy);
+}
+
+function isLoopback(url: string): boolean {
+  return /^https?:\/\/(127(\.\d+){3}|0\.0\.0\.0|\[::1?\]|.+\.localhost)(:\d+)?$/.test(normalizeOrigin(url));
 }
 
 /** Return the scheme, host and port of a URL in a form that can be compared; empty if it is malformed. */

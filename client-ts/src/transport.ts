@@ -138,14 +138,20 @@ export class Transport {
         signal: call.signal,
         isStream,
       });
-      if ("response" in outcome && outcome.response.ok) {
-        this.#handleSuccess(outcome, node, isWrite, isStream);
-        return { ...outcome, node, mayHaveAppliedEarlier: retry.mayHaveApplied };
-      }
       if (call.fallback && "response" in outcome && outcome.response.status === 405) {
         return await this.#sendWithRetries(call.fallback, isStream);
       }
-      const waitMs = await this.#handleFailure(retry, outcome, headers, call.signal);
+      let waitMs;
+      try {
+        if ("response" in outcome && outcome.response.ok) {
+          this.#handleSuccess(outcome, node, isWrite, isStream);
+          return { ...outcome, node, mayHaveAppliedEarlier: retry.mayHaveApplied };
+        }
+        waitMs = await this.#handleFailure(retry, outcome, headers, call.signal);
+      } catch (error) {
+        if (!(error instanceof StrangerError)) throw error;
+        waitMs = retry.onStranger(error);
+      }
       if (!waitMs) continue;
       if (!hasWarned && (retry.isUnstarted || retry.elapsedMs > WARN_AFTER_MS)) {
         hasWarned = true;
@@ -178,6 +184,8 @@ export class Transport {
     if (hasKey && node.startsWith("https:") && leader.startsWith("http:")) {
       throw new StrangerError(`${node} sends writes to ${leader}, which would get the key without TLS: ask that one over TLS`);
     }
+    const objection = retry.findObjection(leader);
+    if (objection) return retry.onDeadEnd(objection);
     if (!this.#state.nodes.urls.includes(leader)) {
       throw new StrangerError(`${node} sends writes to ${leader}, which is no node of its cluster`);
     }
@@ -204,7 +212,7 @@ export class Transport {
     const urls = new Map(
       members.filter((member) => member.http_addr).map((member) => [member.id, `http://${member.http_addr}`]),
     );
-    this.#state.nodes.addUrls([...urls.values()]);
+    this.#state.nodes.addMembers([...urls.values()], node);
     return redirectOrigin || (urls.get(leader_id ?? 0) ?? node);
   }
 

@@ -30,7 +30,7 @@ function createMockFetch(nodes, sent) {
     const scripted = Array.isArray(nodes[hostname]) ? nodes[hostname].shift() : nodes[hostname];
     const index = { "Engram-Index": "1" };
     if (scripted.cluster && pathname === "/cluster") {
-      const members = scripted.cluster.map((each) => ({ id: 1, addr: "x:1", http_addr: `${each}:1`, voter: true }));
+      const members = scripted.cluster.map((each, at) => ({ id: at + 1, addr: "x:1", http_addr: `${each}:1`, voter: true }));
       return Response.json({ members }, { headers: index });
     }
     if (scripted.moved) {

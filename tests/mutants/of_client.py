@@ -29,7 +29,7 @@ MUTANTS = (
         "what is remembered, and the key, go wherever an answer points to",
         f"{_PACKAGE}/synchronous/transport.py",
         "        if leader not in self._nodes:\n            raise ",
-        "        if leader not in self._nodes:\n            self._nodes.add_urls([leader])\n        if not leader:\n            raise ",
+        "        if leader not in self._nodes:\n            self._nodes.add_members([leader], leader)\n        if not leader:\n            raise ",
         (_TRANSPORT,),
     ),
     Mutant(

@@ -2,6 +2,7 @@
 
 import random
 from collections.abc import Iterable, Sequence
+from ipaddress import ip_address
 from typing import Final
 from urllib.parse import urlsplit
 
@@ -21,6 +22,8 @@ class NodePool:
         self.urls = tuple(dict.fromkeys(map(check_node_url, urls)))
         if not self.urls:
             raise InvalidError("url is empty; it takes one address of a node, or several")
+        self.given_urls = self.urls
+        """Those that the program gave. The others were learned from a node."""
         self._read_node = self._leader = rng.choice(self.urls)
         self._has_responded = False
 
@@ -66,12 +69,35 @@ class NodePool:
 
     def replace_urls(self, url: str) -> None:
         """Replace all addresses: the one node that was known has moved to `url`."""
-        self.urls = (url,)
+        self.urls = self.given_urls = (url,)
         self._read_node = self._leader = url
 
-    def add_urls(self, urls: Iterable[str]) -> None:
-        """Add the members that a node listed."""
-        self.urls = tuple(dict.fromkeys((*self.urls, *urls)))
+    def add_members(self, urls: Iterable[str], listed_by: str) -> None:
+        """Add the members that a node listed, except those at an address that only that node's machine can use."""
+        usable = [url for url in urls if not is_foreign_loopback(url, listed_by)]
+        self.urls = tuple(dict.fromkeys((*self.urls, *usable)))
+
+    def return_to_given(self) -> None:
+        """Forget the members that were learned: another program has answered at one's address."""
+        self.urls = self.given_urls
+        if self._leader not in self.urls:
+            self._leader = self.urls[0]
+        if self._read_node not in self.urls:
+            self._read_node = self.urls[0]
+
+
+def is_foreign_loopback(url: str, named_by: str) -> bool:
+    """Return whether a node that was reached over a network names a loopback address. In a container, that is the app's own."""
+    return _is_loopback(url) and not _is_loopback(named_by)
+
+
+def _is_loopback(url: str) -> bool:
+    host = urlsplit(url).hostname or ""
+    try:
+        address = ip_address(host)
+    except ValueError:
+        return host == "localhost" or host.endswith(".localhost")
+    return address.is_loopback or address.is_unspecified
 
 
 def check_node_url(url: str) -> str:
