@@ -1,8 +1,12 @@
 """Routes requests that only the leader handles: redirects them, forwards them, or reports that there is no leader."""
 
 from typing import TYPE_CHECKING, Any
-from urllib.parse import quote
+from urllib.parse import quote, urlsplit
 
+from aiohttp import hdrs
+
+from engram.api.auth.hosts import split_authority
+from engram.api.auth.origin_guard import FORWARDED_HOST_HEADER
 from engram.api.file_forwarding import forward_file
 from engram.api.forwarding import FORWARDED_HEADER, forward_request
 from engram.api.handlers.files import put_file
@@ -13,6 +17,7 @@ from engram.api.import_forwarding import forward_import
 from engram.api.request_context import QueryContext
 from engram.api.route import Route
 from engram.errors import NoLeaderError, NotClusteredError, UnavailableError
+from engram.util.addresses import is_loopback
 
 if TYPE_CHECKING:  # a standalone node does not load gRPC
     from engram.log.cluster import Cluster
@@ -48,6 +53,27 @@ def redirect_to_leader(cluster: "Cluster | None", raw_target: str) -> Unavailabl
     return RedirectError(status.leader_id, f"http://{address}{to_origin_form(raw_target)}")
 
 
+def restrict_redirect(redirect: RedirectError, context: QueryContext[Any]) -> RedirectError | RedirectLoopError:
+    """Return `redirect` if the client of this request can follow it, else the error that says why not."""
+    request = context.request
+    if request.secure or context.principal.has_key:
+        # It would lead to the plain port of the leader, and most clients send no key to another host or port.
+        return RedirectLoopError(f"node {redirect.leader_id} leads: over TLS, or with a key, ask that node itself")
+    leader_address = urlsplit(redirect.location).netloc
+    asked_address = request.headers.get(FORWARDED_HOST_HEADER, request.headers.get(hdrs.HOST, ""))
+    if _is_loopback_address(leader_address) and not _is_loopback_address(asked_address):
+        # To a client in a container or on another machine, that address is its own, where another program may listen.
+        return RedirectLoopError(
+            f"node {redirect.leader_id} leads, but at {leader_address}, which only its own machine reaches"
+        )
+    return redirect
+
+
+def _is_loopback_address(address: str) -> bool:
+    host, _ = split_authority(address)
+    return is_loopback(host)
+
+
 def to_origin_form(raw_target: str) -> str:
     """Return path and query as they came, but with characters that a URL must not contain percent-encoded."""
     path, query = split_target(raw_target)
@@ -65,9 +91,8 @@ async def forward_to_leader(context: QueryContext[Any], route: Route, cluster: "
     if FORWARDED_HEADER in request.headers:
         raise NoLeaderError("another node forwarded the request to this one, which is not the leader")
     error = redirect_to_leader(cluster, request.raw_path)
-    if isinstance(error, RedirectError) and (request.secure or context.principal.has_key):
-        # It would lead to the plain port of the leader, and most clients send no key to another host or port.
-        error = RedirectLoopError(f"node {error.leader_id} leads: over TLS, or with a key, ask that node itself")
+    if isinstance(error, RedirectError):
+        error = restrict_redirect(error, context)
     if not isinstance(error, RedirectLoopError):
         raise error
     target = to_origin_form(request.raw_path)

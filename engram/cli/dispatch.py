@@ -16,7 +16,9 @@ from engram.errors import ConfigError, EngramError, FolderLockedError, unwrap_ex
 from engram.inference.pretrained.download import STOP_DOWNLOADS
 from engram.observability import logs
 from engram.processes.event_loop import new_event_loop
+from engram.settings.cluster import WILDCARD_HOSTS
 from engram.settings.config import Config
+from engram.util.addresses import is_loopback, parse_address
 
 EXIT_INTERRUPTED = 130
 
@@ -105,9 +107,8 @@ def _configure_credentials(arguments: argparse.Namespace, config: Config) -> Non
     """Authenticate requests to a running node with the key of `--key-file` or ENGRAM_KEY, else with the operator's key of the settings."""
     key = read_api_key("--key-file", getattr(arguments, "key_file", None))
     targets_local_node = arguments.command in LOCAL_NODE_COMMANDS or getattr(arguments, "is_running", False)
-    if (
-        not key and targets_local_node and getattr(arguments, "url", "") is None
-    ):  # never send the operator's key to another node
+    is_local = targets_local_node and getattr(arguments, "url", "") is None
+    if not key and is_local:  # never send the operator's key to another node
         operator_key = config.operator_key
         key = (
             check_api_key(operator_key.value or "", operator_key.name)
@@ -117,7 +118,19 @@ def _configure_credentials(arguments: argparse.Namespace, config: Config) -> Non
     from engram.cli import node_client  # noqa: PLC0415 - it takes half a second, which `--help` need not wait for
 
     node_client.mark_command_start()
-    node_client.set_credentials(key, getattr(arguments, "tenant", None))
+    host = _choose_host_header(config) if is_local else None
+    node_client.set_credentials(key, getattr(arguments, "tenant", None), host)
+
+
+def _choose_host_header(config: Config) -> str | None:
+    """Return the name by which to ask the member of the settings, if the command runs in its container; else None.
+
+    Such a member listens on all addresses, and advertises a loopback address, which holds only outside the container. Asked by a name, it
+    forwards a write instead of redirecting the command there. A name without a dot needs no entry in ENGRAM_HOSTS.
+    """
+    if config.bind_host not in WILDCARD_HOSTS or not config.http_address:
+        return None
+    return f"node-{config.node_id}" if is_loopback(parse_address(config.http_address).host) else None
 
 
 def _check_sqlite_version() -> None:

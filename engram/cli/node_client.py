@@ -122,12 +122,12 @@ class RetryPolicy:
 NO_RETRY = RetryPolicy(attempts_max=1)
 
 
-def set_credentials(key: str | None, tenant: str | None) -> None:
-    """Send a key, and name a tenant, with every request of this command.
+def set_credentials(key: str | None, tenant: str | None, host: str | None = None) -> None:
+    """Send a key, and name a tenant, with every request of this command. `host` replaces the URL's host in the header `Host`.
 
-    Not as `Authorization`: the client drops that header when it is redirected to the leader.
+    The key is not sent as `Authorization`: the client drops that header when it is redirected to the leader.
     """
-    headers = {KEY_HEADER: key, TENANT_HEADER: tenant}
+    headers = {KEY_HEADER: key, TENANT_HEADER: tenant, "Host": host}
     _headers.set({name: value for name, value in headers.items() if value})
 
 

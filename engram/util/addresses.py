@@ -1,6 +1,7 @@
 """Where a node listens, or is reached: a host and a TCP port, as people write them."""
 
 from dataclasses import dataclass
+from ipaddress import ip_address
 
 PORT_MAX = 65535
 
@@ -29,3 +30,13 @@ def parse_address(value: str, *, port_min: int = 0) -> Address:
     if not (port.isascii() and port.isdigit()) or not port_min <= int(port) <= PORT_MAX:
         raise ValueError(f"its port must be from {port_min} to {PORT_MAX}")
     return Address(host[1:-1] if bracketed else host, int(port))
+
+
+def is_loopback(host: str) -> bool:
+    """Return whether a host's name or address is this machine's own."""
+    if host == "localhost" or host.endswith(".localhost"):
+        return True
+    try:
+        return ip_address(host).is_loopback
+    except ValueError:
+        return False

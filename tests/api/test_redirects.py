@@ -101,7 +101,8 @@ async def test_a_write_is_sent_to_the_leader(
 ) -> None:
     for route in WRITES:
         with subtests.test(route=route.operation_id):
-            response = await exchange(server, request(route.method, target(route), headers="X-Request-ID: r1\r\n"))
+            sent = request(route.method, target(route), headers="X-Request-ID: r1\r\n", host="localhost")
+            response = await exchange(server, sent)
 
             assert (response.status, response.json()["code"]) == (307, "not_leader")
             assert response.headers["location"] == f"http://127.0.0.1:3002{target(route)}"
@@ -155,7 +156,7 @@ async def test_a_read_is_served_locally(
 async def test_the_location_has_path_and_query_as_they_came(
     follower: FakeCluster, server: HttpServer, sent: str, location: str
 ) -> None:
-    response = await exchange(server, request("POST", sent))
+    response = await exchange(server, request("POST", sent, host="localhost"))
 
     assert response.status == 307
     assert response.headers["location"] == f"http://127.0.0.1:3002{location}"
@@ -241,6 +242,30 @@ async def behind_a_balancer(cluster: FakeCluster, tmp_path: Path) -> AsyncIterat
         async with ForwardedRequestHandler(server.url, LEADER_URLS) as cluster.leader:
             yield leading
         await server.stop()
+
+
+@pytest.mark.parametrize(
+    ("leader_address", "headers", "status"),
+    [
+        ("127.0.0.1:3002", {"Host": "node-1:3000"}, 204),
+        ("localhost:3002", {"Host": "10.0.0.1:3000"}, 204),
+        ("[::1]:3002", {"Host": "[fd00::1]:3000"}, 204),
+        ("127.0.0.1:3002", {"Host": "127.internal"}, 204),
+        ("127.0.0.1:3002", {"Host": "127.0.0.1:3001", "X-Forwarded-Host": "memory.example"}, 204),
+        ("127.0.0.1:3002", {"Host": "LOCALHOST:3001"}, 307),
+        ("127.0.0.2:3002", {"Host": "[::1]:3001"}, 307),
+        ("10.0.0.2:3002", {"Host": "node-1:3000"}, 307),
+        ("10.0.0.2:3002", {"Host": "127.0.0.1:3001"}, 307),
+    ],
+)
+async def test_only_a_client_on_loopback_is_redirected_to_loopback(
+    behind_a_balancer: Node, cluster: FakeCluster, http: ClientSession, leader_address: str, headers: dict, status: int
+) -> None:
+    cluster.http[2] = leader_address
+
+    response = await http.post("/sessions/s1/messages", json=MESSAGE, headers=headers, allow_redirects=False)
+
+    assert (response.status, len(behind_a_balancer.entries)) == (status, int(status == 204))
 
 
 @pytest.mark.slow
@@ -476,6 +501,20 @@ async def test_losing_leadership_during_a_write_redirects_it(
     assert response.headers["Location"] == "http://[fd00::3]:3003/sessions/s1/messages"
 
 
+async def test_losing_leadership_during_a_write_sends_no_remote_client_to_loopback(
+    cluster: FakeCluster, http: ClientSession, node: Node
+) -> None:
+    def lose(data: bytes) -> None:
+        cluster.leader_id = 2
+        raise NotLeaderError(2)
+
+    node.log.propose = lose  # type: ignore[method-assign,assignment]
+    response = await http.post("/sessions/s1/messages", json=MESSAGE, headers={"Host": "node-1:3000"})
+
+    assert (response.status, response.headers["Retry-After"]) == (503, "1")
+    assert "at 127.0.0.1:3002, which only its own machine reaches" in await response.text()
+
+
 async def test_losing_and_regaining_leadership_causes_no_redirect_loop(
     cluster: FakeCluster, http: ClientSession, node: Node
 ) -> None:
@@ -499,7 +538,7 @@ async def test_a_read_that_needs_a_leader_is_not_sent_to_it(follower: FakeCluste
 
 
 def head(length: int, extra: str = "") -> bytes:
-    lines = f"POST /sessions/s1/messages HTTP/1.1\r\nHost: x\r\nContent-Type: application/json\r\n{extra}"
+    lines = f"POST /sessions/s1/messages HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\n{extra}"
     return f"{lines}Content-Length: {length}\r\n\r\n".encode()
 
 
@@ -523,7 +562,9 @@ async def test_pipelined_writes_are_redirected_one_by_one(follower: FakeCluster,
     reader, writer = await asyncio.open_connection("127.0.0.1", server.port)
     body = b'{"role":"user","content":"' + b"a" * 100_000 + b'"}'
     targets = [f"/sessions/s{number}/messages" for number in range(5)]
-    writer.write(b"".join(request("POST", target, body) for target in targets) + request("GET", "/health"))
+    writer.write(
+        b"".join(request("POST", target, body, host="localhost") for target in targets) + request("GET", "/health")
+    )
     responses = [await read_response(reader) for _ in range(6)]
     writer.close()
 
@@ -582,7 +623,7 @@ async def test_a_client_that_follows_reaches_the_leader_with_its_body(
 async def test_a_write_that_asks_to_continue_and_is_wrong_ends_the_connection_too(
     cluster: FakeCluster, server: HttpServer
 ) -> None:
-    lines = "POST /nowhere HTTP/1.1\r\nHost: x\r\nExpect: 100-continue\r\nContent-Length: 5\r\n\r\n"
+    lines = "POST /nowhere HTTP/1.1\r\nHost: localhost\r\nExpect: 100-continue\r\nContent-Length: 5\r\n\r\n"
     response = await exchange(server, lines.encode())
 
     assert (response.status, response.headers["connection"]) == (404, "close")

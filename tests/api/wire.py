@@ -50,7 +50,7 @@ async def read_response(reader: asyncio.StreamReader) -> RawResponse:
     return RawResponse(status, headers, await reader.readexactly(int(headers.get("content-length", 0))))
 
 
-def request(method: str, target: str, body: bytes = b"", *, headers: str = "") -> bytes:
+def request(method: str, target: str, body: bytes = b"", *, headers: str = "", host: str = "engram") -> bytes:
     """Return the bytes of a request with a JSON body."""
     about = f"Content-Type: application/json\r\nContent-Length: {len(body)}\r\n" if body else ""
-    return f"{method} {target} HTTP/1.1\r\nHost: engram\r\n{about}{headers}\r\n".encode() + body
+    return f"{method} {target} HTTP/1.1\r\nHost: {host}\r\n{about}{headers}\r\n".encode() + body

@@ -1,6 +1,5 @@
 """Where the server of a model is."""
 
-from ipaddress import ip_address
 from typing import Final
 from urllib.parse import urlsplit
 
@@ -18,13 +17,3 @@ def add_api_version(base_url: str | None) -> str:
     if parts.path.strip("/"):
         return base_url
     return base_url.rstrip("/") + ("/openai/v1" if (parts.hostname or "").endswith(AZURE_HOSTS) else "/v1")
-
-
-def is_loopback(host: str) -> bool:
-    """Return whether a host's name or address is this machine's own."""
-    if host == "localhost" or host.endswith(".localhost"):
-        return True
-    try:
-        return ip_address(host).is_loopback
-    except ValueError:
-        return False

@@ -5,7 +5,8 @@ from typing import TYPE_CHECKING, Final
 from urllib.parse import urlsplit
 from urllib.request import getproxies
 
-from engram.inference.remote.base_url import BASE_URL, add_api_version, is_loopback
+from engram.inference.remote.base_url import BASE_URL, add_api_version
+from engram.util.addresses import is_loopback
 from engram.util.clock import Clock
 
 if TYPE_CHECKING:

@@ -31,7 +31,7 @@ REQUESTS_IN_FLIGHT_MAX: Final = 512
 """Unanswered requests of one node; further ones are refused."""
 
 STREAMED_REQUEST_BYTES_MAX: Final = 256 * 1024
-"""A larger request gets a call of its own: it would delay the others."""
+"""A larger request gets a call of its own: it would delay the others. If the leader is unreachable, its outcome can count as unknown."""
 
 BATCH_BYTES_MAX: Final = 1024 * 1024
 """Size of a frame with several requests or responses."""
