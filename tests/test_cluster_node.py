@@ -3,6 +3,8 @@
 import asyncio
 import json
 import signal
+import subprocess
+import sys
 from collections.abc import AsyncIterator
 from pathlib import Path
 
@@ -16,6 +18,7 @@ from tests.cluster.waiting import wait_until
 from tests.data_folder import find_texts
 from tests.fake_openai import FakeOpenAI, hangs
 from tests.node.test_server import samples
+from tests.server_process import find_free_port
 
 pytestmark = pytest.mark.slow
 
@@ -172,3 +175,45 @@ async def test_a_key_is_forwarded_by_a_follower_and_not_judged_by_a_node_without
 
         assert (forwarded.status, without_log, unknown.status) == (204, [503, 503], 401)
         assert get_header(forwarded, b"engram-leader-url") == b"http://127.0.0.1:%d" % cluster.ports[leader_id]
+
+
+async def test_a_restarted_member_is_ready_only_when_it_has_what_was_acknowledged_meanwhile(tmp_path: Path) -> None:
+    """A heartbeat names the leader before the entries have arrived."""
+    async with Cluster.running(tmp_path, ClusterOptions(has_network=True)) as cluster:
+        leader_id = await cluster.find_leader()
+        member_id, other_id = sorted(cluster.ports.keys() - {leader_id})
+        await cluster.nodes[member_id].stop_now()
+        for number in range(100):
+            last_write = await write(cluster, leader_id, f"m{number}", f"{number} " + "tea at noon. " * 300)
+        cluster.network.separate(member_id, leader_id, other_id)
+        await cluster.launch(member_id)
+        await cluster.wait_responding(member_id)
+        assert (await cluster.get_json(member_id, "/ready?waiting=true"))["status"] == "waiting"
+
+        cluster.network.heal(reset=True)
+        while (ready := await cluster.send(member_id, "GET", "/ready", timeout_s=30)).status != 200:
+            pass
+
+        assert int(get_header(ready, b"engram-index")) >= int(get_header(last_write, b"engram-index"))
+
+
+async def test_a_command_beside_a_follower_writes_although_loopback_does_not_lead_to_the_leader(tmp_path: Path) -> None:
+    """As in a container: the advertised ports are published on its host, and closed inside."""
+    cluster = Cluster(tmp_path, ClusterOptions(), None)
+    try:
+        for node_id in (1, 2, 3):
+            cluster.ports[node_id] = (await cluster.add_node(node_id)).port
+            published = f"127.0.0.1:{find_free_port()}"
+            cluster.settings[node_id] = {"ENGRAM_ADVERTISE_ADDR": published, "CLUSTER_HTTP_PEERS": ""}
+        for node_id in cluster.nodes:
+            await cluster.launch(node_id)
+        await cluster.initialize()
+        follower_id = min(cluster.ports.keys() - {await cluster.find_leader()})
+        environ = cluster.environ(follower_id) | {"ENGRAM_BIND_ADDR": f"0.0.0.0:{cluster.ports[follower_id]}"}
+        command = [sys.executable, "-m", "engram", "key", "make", "first", "--rights", "operator"]
+
+        result = await asyncio.to_thread(subprocess.run, command, env=environ, cwd=tmp_path, capture_output=True)
+    finally:
+        cluster.close()
+
+    assert result.stdout.startswith(b"egk_"), result.stderr
