@@ -10,6 +10,7 @@ from engram import __version__
 from engram.cli.arguments import convert_to_options
 from engram.cli.progress import ProgressReporter
 from engram.errors import AddressError, ConfigError, EngramError, FatalError, FolderLockedError
+from engram.inference.pretrained.download import HubUnavailableError
 from engram.settings.config import Config
 from engram.util import system
 
@@ -24,7 +25,7 @@ _log = logging.getLogger(__name__)
 
 def exit_code(error: EngramError) -> int:
     """Return the exit code of a command that fails with `error`."""
-    if isinstance(error, AddressError):  # the address may be available at a later start, with the same settings
+    if isinstance(error, AddressError | HubUnavailableError):  # a later start may succeed with the same settings
         return EXIT_FAILURE
     return EXIT_MISCONFIGURED if isinstance(error, ConfigError) else EXIT_FAILURE
 

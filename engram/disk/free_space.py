@@ -134,6 +134,11 @@ class FreeSpaceGuard:
         """Why writes are refused; None: they are accepted."""
         return self._refusal_reason
 
+    @property
+    def ample_bytes(self) -> int:
+        """The free space from which a disk is far from full."""
+        return 2 * self._reserve_bytes + AMPLE_BYTES
+
     def check_write(self, size_bytes: int = 0) -> None:
         """Check that there is enough free space for a write of `size_bytes`, and count it.
 
@@ -156,7 +161,7 @@ class FreeSpaceGuard:
         written_bytes = self._written_bytes
         self.free_bytes = await asyncio.to_thread(self._measure_free_bytes)
         self._written_bytes -= written_bytes
-        self.has_ample_space = min(self.free_bytes.values()) >= 2 * self._reserve_bytes + AMPLE_BYTES
+        self.has_ample_space = min(self.free_bytes.values()) >= self.ample_bytes
         refusal = self._find_refusal_reason()
         if (refusal is None) != (self._refusal_reason is None):
             _log.warning("%s", refusal or "the disk has free space again: writes are accepted")

@@ -10,8 +10,13 @@ from typing import Final
 
 from engram.errors import ConfigError
 from engram.events import RecallModelName
-from engram.inference.pretrained.download import STOP_DOWNLOADS, count_downloaded_bytes
-from engram.inference.pretrained.recall_model import RECALL_MODELS, embed_compactly, load_recall_model
+from engram.inference.pretrained.download import STOP_DOWNLOADS, NoRoomForModelError, count_downloaded_bytes
+from engram.inference.pretrained.recall_model import (
+    RECALL_MODELS,
+    download_recall_model,
+    embed_compactly,
+    load_recall_model,
+)
 from engram.processes.on_demand import READY
 from engram.processes.rpc import open_channel
 from engram.util import system
@@ -26,27 +31,30 @@ async def serve(sockets: Sequence[socket.socket]) -> None:
     system.lower_priority(NICENESS)
     configure_malloc()
     os.environ.update(HF_HUB_DISABLE_PROGRESS_BARS="1", HF_HUB_VERBOSITY="critical")  # the node reports both
-    get_model = cache(partial(load_recall_model, downloads=True))
+    get_model = cache(partial(load_recall_model, downloads=False))
 
-    def load(model: RecallModelName) -> str:
-        """Return why the model cannot be had; empty if it is loaded."""
+    def load(model: RecallModelName, keep_free_bytes: int) -> ModelStatus:
         try:
+            download_recall_model(model, keep_free_bytes)
             get_model(model)
         except ConfigError as error:
-            return str(error).partition(". Where there is no network")[0]
-        return ""
+            reason = str(error).partition(". Where there is no network")[0]
+            return ModelStatus(is_done=True, error=reason, lacks_room=isinstance(error, NoRoomForModelError))
+        return ModelStatus(is_done=True)
 
-    loads: dict[RecallModelName, asyncio.Future[str]] = {}
+    loads: dict[RecallModelName, asyncio.Future[ModelStatus]] = {}
 
     def prepare(request: ModelRequest) -> ModelStatus:
         model = request.model
         if model not in loads:
-            loads[model] = asyncio.get_running_loop().run_in_executor(None, load, model)
+            coming_bytes = sum(_count_missing_bytes(other) for other, each in loads.items() if not each.done())
+            keep_free_bytes = request.keep_free_bytes + coming_bytes
+            loads[model] = asyncio.get_running_loop().run_in_executor(None, load, model, keep_free_bytes)
         if not loads[model].done():
             return ModelStatus(is_done=False, downloaded_bytes=count_downloaded_bytes(RECALL_MODELS[model].hub_name))
-        if error := loads[model].result():
+        if (status := loads[model].result()).error:
             del loads[model]
-        return ModelStatus(is_done=True, error=error)
+        return status
 
     def embed(request: ModelRequest) -> EmbeddedBatch:
         began_s = time.perf_counter()
@@ -60,3 +68,8 @@ async def serve(sockets: Sequence[socket.socket]) -> None:
             await channel.ended.wait()
     finally:
         STOP_DOWNLOADS.set()
+
+
+def _count_missing_bytes(model: RecallModelName) -> int:
+    spec = RECALL_MODELS[model]
+    return max(0, spec.download_mb * 10**6 - count_downloaded_bytes(spec.hub_name))

@@ -123,6 +123,8 @@ async def recall_model_status(worker: RecallVectorWorker | None) -> Sequence[Dep
 def _describe_recall_model(model: RecallModelName, status: ModelStatus) -> str:
     if not status.is_done:
         return f"loading, {status.downloaded_bytes // 10**6} of {RECALL_MODELS[model].download_mb} MB"
+    if status.lacks_room:
+        return f"cannot be downloaded: {status.error}"
     if status.error:
         return "cannot be downloaded: the node's output has the reason"
     return "for long histories" if model == "minilm" else "for those in other languages"

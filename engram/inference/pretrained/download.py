@@ -7,13 +7,16 @@ killed when nothing arrives any more, or when this process stops. It does not re
 sent for the default models.
 """
 
+import errno
 import os
+import shutil
 import subprocess
 import sys
 import threading
 import time
 from collections.abc import Sequence
 from contextlib import suppress
+from http import HTTPStatus
 from pathlib import Path
 from typing import Final
 
@@ -30,6 +33,12 @@ CHUNK_BYTES: Final = 256 * 1024
 POLL_S: Final = 0.1
 REASON_CHARACTERS: Final = 300
 
+EXIT_REFUSED: Final = 3
+"""The child's exit code after a failure that another attempt would meet again."""
+
+_TRANSIENT_CLIENT_STATUSES: Final = frozenset({HTTPStatus.REQUEST_TIMEOUT, HTTPStatus.TOO_MANY_REQUESTS})
+_UNWRITABLE_ERRNOS: Final = frozenset({errno.EACCES, errno.EROFS, errno.ENOTDIR})
+
 STOP_DOWNLOADS: Final = threading.Event()
 """Set it when this process stops: its event loop waits for the threads that download."""
 
@@ -38,7 +47,15 @@ class DownloadError(ConfigError):
     """The hub did not provide the files."""
 
 
-class DownloadStalledError(DownloadError):
+class HubUnavailableError(DownloadError):
+    """The hub is down or out of reach, so the same settings may work later."""
+
+
+class NoRoomForModelError(DownloadError):
+    """The download did not start, because the disk lacks room."""
+
+
+class DownloadStalledError(HubUnavailableError):
     """The hub is silent."""
 
 
@@ -94,6 +111,23 @@ def download_files(name: str, revision: str, files: Sequence[str], *, uses_login
         remove_partial_files(name)
 
 
+def check_free_space(name: str, needed_bytes: int) -> None:
+    """Check that the cache's disk has `needed_bytes` free, before a model is downloaded.
+
+    Raises:
+        NoRoomForModelError: It has less. The message names no path, since GET /ready shows it.
+    """
+    folder = _locate_model(name).absolute()
+    for path in (folder, *folder.parents):  # the cache may not exist yet
+        with suppress(OSError):
+            if (free_bytes := shutil.disk_usage(path).free) < needed_bytes:
+                raise NoRoomForModelError(
+                    f"the disk of HF_HOME has {free_bytes // 10**6} MB free, but {needed_bytes // 10**6} MB are needed "
+                    "for the download and for later writes"
+                )
+            return
+
+
 def count_downloaded_bytes(name: str) -> int:
     """Return how much of a model the cache has, complete or not."""
     with suppress(OSError):  # a file is renamed when it is complete
@@ -135,7 +169,8 @@ def _wait_for_folder(process: subprocess.Popen[bytes], name: str, stall_s: float
             raise DownloadStalledError(f"the download made no progress for {stall_s:g} s")
     output = os.fsdecode(process.communicate()[0])
     if process.returncode:
-        raise DownloadError(output or f"the download ended with exit code {process.returncode}")
+        kind = DownloadError if process.returncode == EXIT_REFUSED else HubUnavailableError
+        raise kind(output or f"the download ended with exit code {process.returncode}")
     return Path(output)
 
 
@@ -149,6 +184,20 @@ def _get_snapshot(name: str, revision: str, files: Sequence[str], *, is_local: b
         raise DownloadError(reason or type(error).__name__) from error
 
 
+def _is_refusal(error: BaseException) -> bool:
+    """Return whether a download failed for a wrong name, token or cache folder. The client wraps the error that tells."""
+    from huggingface_hub.errors import HFValidationError  # noqa: PLC0415 - as above
+
+    status = getattr(getattr(error, "response", None), "status_code", 0)
+    if HTTPStatus.BAD_REQUEST <= status < HTTPStatus.INTERNAL_SERVER_ERROR:
+        return status not in _TRANSIENT_CLIENT_STATUSES
+    if isinstance(error, HFValidationError):
+        return True
+    if isinstance(error, OSError) and error.filename and error.errno in _UNWRITABLE_ERRNOS:
+        return True
+    return error.__cause__ is not None and _is_refusal(error.__cause__)
+
+
 def _run_child(name: str, revision: str, *files: str) -> None:
     """Download, and print the folder, or the reason of a failure."""
     system.ignore_stop_signals()
@@ -160,7 +209,7 @@ def _run_child(name: str, revision: str, *files: str) -> None:
         folder = _get_snapshot(name, revision, files, is_local=False)
     except DownloadError as error:
         sys.stdout.buffer.write(os.fsencode(str(error)))
-        sys.exit(1)
+        sys.exit(EXIT_REFUSED if _is_refusal(error) else 1)
     sys.stdout.buffer.write(os.fsencode(folder))
 
 

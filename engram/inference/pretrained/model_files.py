@@ -13,6 +13,7 @@ from engram.inference.pretrained.download import (
     DownloadError,
     DownloadStalledError,
     DownloadStoppedError,
+    check_free_space,
     download_files,
     find_cached_folder,
     remove_partial_files,
@@ -60,11 +61,13 @@ def resolve_model_folder(
     check: Callable[[Path], object] = lambda _: None,
     *,
     downloads: bool = True,
+    free_bytes_min: int = 0,
 ) -> Path:
     """Return the folder with a model's files: `location` is its path, or the model's name on the hub, with `@revision` or without.
 
     A downloaded model stays in use, even if the hub has a newer version. It is downloaded again if one of the `required_files` files is missing,
     or if there are none of the `weights`, of which the first that the hub has is downloaded. Before that `check` gets the other files.
+    A download starts only if the disk has `free_bytes_min` free.
 
     Raises:
         ConfigError: There is no such folder, the hub does not give the model, or `check` refuses it.
@@ -85,6 +88,7 @@ def resolve_model_folder(
                 return cached
     if not downloads:
         raise ConfigError(f"the pretrained model {location} is not on this machine")
+    check_free_space(name, free_bytes_min)
     _log.info("downloading a pretrained model", extra={"model": location})
     return _download_first_available(name, revisions, required_files, weights, check)
 

@@ -52,6 +52,8 @@ RECALL_MODELS: Final[Mapping[RecallModelName, RecallModelSpec]] = {
 }
 
 
+_REQUIRED_FILES: Final = ("config.json", "tokenizer.json")
+
 _preloaded: Final[dict[RecallModelName, SentenceModel]] = {}
 
 
@@ -59,6 +61,20 @@ def preload_recall_model(name: RecallModelName) -> None:
     """Load a model now, if this machine has it, for later calls of `load_recall_model`."""
     with suppress(ConfigError):  # such a call reports it
         _preloaded[name] = load_recall_model(name, downloads=False)
+
+
+def download_recall_model(name: RecallModelName, keep_free_bytes: int) -> None:
+    """Download a model unless this machine has it, provided that `keep_free_bytes` stay free on the disk.
+
+    The rule also holds if the data folder seems to be on another disk: volumes and subvolumes often share their space.
+
+    Raises:
+        NoRoomForModelError: Less would stay free.
+        ConfigError: It cannot be had.
+    """
+    spec = RECALL_MODELS[name]
+    free_bytes_min = spec.download_mb * 10**6 + keep_free_bytes
+    resolve_model_folder(spec.hub_name, _REQUIRED_FILES, [SAFETENSORS], free_bytes_min=free_bytes_min)
 
 
 def load_recall_model(name: RecallModelName = "minilm", *, downloads: bool) -> SentenceModel:
@@ -70,7 +86,7 @@ def load_recall_model(name: RecallModelName = "minilm", *, downloads: bool) -> S
     if name in _preloaded:
         return _preloaded[name]
     spec = RECALL_MODELS[name]
-    folder = resolve_model_folder(spec.hub_name, ["config.json", "tokenizer.json"], [SAFETENSORS], downloads=downloads)
+    folder = resolve_model_folder(spec.hub_name, _REQUIRED_FILES, [SAFETENSORS], downloads=downloads)
     encode = _load_unigram_tokenizer(folder).encode if name == "multilingual" else None
     model = SentenceModel.load(str(folder), encode)
     if model.name != spec.vector_name:

@@ -13,6 +13,8 @@ class ModelStatus(NamedTuple):
     is_done: bool
     downloaded_bytes: int = 0
     error: str = ""
+    lacks_room: bool = False
+    """The error is that the disk has no room for the download."""
 
 
 class EmbeddedBatch(NamedTuple):
@@ -28,6 +30,8 @@ class ModelRequest(NamedTuple):
 
     model: RecallModelName
     texts: Sequence[str] = ()
+    keep_free_bytes: int = 0
+    """What a download of the model must leave free on the disk."""
 
 
 PREPARE: Final = RpcMethod("prepare", ModelRequest, ModelStatus)

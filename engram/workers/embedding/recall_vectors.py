@@ -87,7 +87,10 @@ def compute_pause_s(batch: EmbeddedBatch, load: float) -> float:
 
 
 class RecallVectorWorker:
-    """`setting`: None follows the vectors that the memory has. `may_record`: this node may record events of a level now."""
+    """`setting`: None follows the vectors that the memory has. `may_record`: this node may record events of a level now.
+
+    `keep_free_bytes`: what a download must leave free on the disk, so that a model never costs a write.
+    """
 
     def __init__(
         self,
@@ -98,9 +101,11 @@ class RecallVectorWorker:
         *,
         setting: RecallModelName | None,
         may_record: Callable[[int], bool],
+        keep_free_bytes: int,
     ) -> None:
         self._store, self._recorder, self._models, self._process = store, recorder, models, process
         self._setting, self._may_record = setting, may_record
+        self._keep_free_bytes = keep_free_bytes
         self._backlog = RecallBacklog(store)
         self._has_advised = False
         self.statuses = dict.fromkeys(RECALL_MODELS, ModelStatus(is_done=True))
@@ -153,13 +158,17 @@ class RecallVectorWorker:
         is_unused = not model.is_loaded and any(each.is_loaded for each in self._models.by_name.values())
         return UNUSED_POLL_S if is_unused else POLL_S
 
+    async def _request_model(self, model: RecallModel) -> ModelStatus | None:
+        """Have the process load the model, and return how far it is; None if the process is not running yet."""
+        return await self._process.call(PREPARE, ModelRequest(model.name, keep_free_bytes=self._keep_free_bytes))
+
     async def _prepare_model(self, model: RecallModel) -> None:
         """Return once the process has the model, however long that takes."""
         logged_bytes: int | None = None
         while True:
-            if (status := await self._process.call(PREPARE, ModelRequest(model.name))) is not None:
+            if (status := await self._request_model(model)) is not None:
                 has_failed = bool(self.statuses[model.name].error)
-                if status.error and not has_failed:
+                if status.error and (not has_failed or status.lacks_room != self.statuses[model.name].lacks_room):
                     _log.warning(
                         "long histories that need %s are ranked by the built-in vectors for now: %s",
                         model.name,
@@ -259,7 +268,7 @@ class RecallVectorWorker:
             return vectors
         if model.is_loaded and not is_bulk and len(missing) < BATCH_TEXTS:
             return vectors | dict(zip(missing, await model.embed_messages(missing), strict=True))
-        if await self._process.call(PREPARE, ModelRequest(model.name)) != ModelStatus(is_done=True):
+        if await self._request_model(model) != ModelStatus(is_done=True):
             await self._prepare_model(model)
             return None
         for start in range(0, len(missing), BATCH_TEXTS):

@@ -2,6 +2,7 @@
 
 import json
 import os
+import shutil
 import signal
 import subprocess
 import sys
@@ -20,7 +21,7 @@ from engram.inference.pretrained.sentence_model import MINILM
 from tests.deadlines import DEADLINE_S, wait_until
 from tests.inference.pretrained.tiny import write_model
 from tests.server_process import ServerProcess, find_free_port, local_node_environ
-from tests.test_recall_model_node import CHORES, write
+from tests.test_recall_model_node import CHORES, call, write
 
 pytestmark = pytest.mark.node
 
@@ -37,6 +38,7 @@ class Hub(ThreadingHTTPServer):
         self.environ = {"HF_HOME": str(folder / "home"), "HF_ENDPOINT": f"http://127.0.0.1:{self.server_port}"}
         self.authorizations = set()
         self.is_silent = False
+        self.error_status = None
         self.hung_up = Event()
 
     def list_partial_files(self) -> list[Path]:
@@ -52,6 +54,9 @@ class Handler(BaseHTTPRequestHandler):
         hub.authorizations.add(self.headers["Authorization"])
         if hub.is_silent:
             self.wait_for_hang_up()
+            return
+        if hub.error_status:
+            self.send_error(hub.error_status)
             return
         name = self.path.rpartition("/")[2]
         listing = [{"type": "file", "path": path, "size": len(data), "oid": path} for path, data in hub.files.items()]
@@ -170,3 +175,66 @@ def test_the_download_of_the_recall_model_leaves_nothing_even_if_its_node_is_kil
         assert hub.hung_up.wait(DEADLINE_S)
         wait_until(lambda: not hub.list_partial_files())
         assert "Traceback" not in node.log
+
+
+@pytest.mark.parametrize(
+    ("setting", "status", "exit_code"),
+    [("RERANKER", 521, 1), ("EMBEDDER", 521, 1), ("RERANKER", 404, 2), ("RERANKER", 401, 2)],
+)
+def test_a_hub_that_is_down_is_no_wrong_setting(
+    hub: Hub, tmp_path: Path, setting: str, status: int, exit_code: int
+) -> None:
+    """After 2, systemd's unit leaves the node down. 521 is a CDN's status for a server that is down; a 503 is retried for 25 s."""
+    hub.error_status = status
+    environ = local_node_environ() | hub.environ | {setting: "minilm", "ENGRAM_DATA_DIR": "data"}
+    command = [sys.executable, "-m", "engram", "serve", "--port", "0"]
+
+    result = subprocess.run(command, cwd=tmp_path, env=environ, capture_output=True, text=True, check=False)
+
+    assert result.returncode == exit_code, result.stderr
+    assert "the model hub did not provide" in result.stderr
+
+
+def test_a_hub_that_refuses_connections_is_unavailable(hub: Hub, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(constants, "ENDPOINT", f"http://127.0.0.1:{find_free_port()}")
+
+    with pytest.raises(download.HubUnavailableError):
+        resolve_model_folder("someone/a-model", ["config.json"])
+
+
+def test_a_hub_that_goes_down_before_the_weights_is_unavailable(hub: Hub) -> None:
+    resolve_model_folder("someone/a-model", ["config.json"])
+    hub.error_status = 503
+
+    with pytest.raises(download.HubUnavailableError):
+        resolve_model_folder("someone/a-model", ["config.json"], [WEIGHTS])
+
+
+@pytest.mark.parametrize("name", ["a b/c", "someone/a-model"], ids=["name", "cache"])
+def test_a_wrong_name_or_cache_is_a_wrong_setting(hub: Hub, name: str) -> None:
+    hub.cache.parent.mkdir()
+    hub.cache.touch()
+
+    with pytest.raises(download.DownloadError) as refused:
+        resolve_model_folder(name, ["config.json"])
+
+    assert not isinstance(refused.value, download.HubUnavailableError)
+
+
+def test_a_model_on_this_machine_needs_no_free_space(hub: Hub) -> None:
+    folder = resolve_model_folder(MINILM, ["config.json"])
+
+    assert resolve_model_folder(MINILM, ["config.json"], free_bytes_min=2**62) == folder
+
+
+def test_the_recall_model_is_not_downloaded_near_the_reserve(hub: Hub, tmp_path: Path) -> None:
+    reserve_mb = shutil.disk_usage(tmp_path).free // 2**20 * 3 // 4
+    settings = {"ENGRAM_RECALL_MODEL": "minilm", "ENGRAM_DISK_RESERVE_MB": str(reserve_mb)}
+
+    with ServerProcess(tmp_path, find_free_port(), hub.environ | settings) as node:
+        write(node, "past", CHORES)
+
+        wait_until(lambda: "minilm: cannot be downloaded: the disk of HF_HOME has" in str(call(node, "GET", "/ready")))
+        write(node, "later", CHORES[:1])
+        assert "MB are needed for the download and for later writes" in node.log
+        assert hub.authorizations == set()

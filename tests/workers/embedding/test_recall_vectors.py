@@ -160,6 +160,7 @@ async def test_minilm_goes_on_until_the_setting_and_all_members_allow_the_other(
         None,
         setting=setting,
         may_record=lambda needed: needed <= level,
+        keep_free_bytes=0,
     )
 
     assert [await worker.count_pending() for _ in range(2)] == [pending] * 2
