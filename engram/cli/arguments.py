@@ -93,7 +93,11 @@ def _add_export_command(commands: "argparse._SubParsersAction[argparse.ArgumentP
 
 def _add_restore_command(commands: "argparse._SubParsersAction[argparse.ArgumentParser]") -> None:
     restore = commands.add_parser("restore", help="create a standalone node from a backup, in an empty data folder")
-    restore.add_argument("file", metavar="FILE", help="a file written by `engram backup`")
+    restore.add_argument(
+        "file",
+        metavar="FILE",
+        help="a file written by `engram backup`, or - for standard input, which is copied to the data folder's disk until the command ends",
+    )
     _add_data_dir(restore, "the new data folder")
     add_decrypt_option(restore)
     restore.add_argument(
@@ -101,7 +105,8 @@ def _add_restore_command(commands: "argparse._SubParsersAction[argparse.Argument
         action="append",
         default=[],
         metavar="FILE",
-        help="reapply the deletions made after the backup, from a file of `engram export --only deletions`; repeat for each tenant",
+        help="reapply the deletions made after the backup, from a file of `engram export --only deletions`, "
+        "or - for standard input; repeat for each tenant",
     )
 
 

@@ -109,17 +109,19 @@ async def open_output(name: str, *, fail_on_broken_pipe: bool = False) -> AsyncI
         raise StorageError("standard output was closed before the end: what was written is incomplete") from None
 
 
-async def read_file_chunks(name: str, *, private_key: Path | None = None) -> AsyncGenerator[bytes]:
+async def read_file_chunks(
+    name: str, *, private_key: Path | None = None, copy: IO[bytes] | None = None
+) -> AsyncGenerator[bytes]:
     """Yield the bytes of the file `name`, or of standard input for `-`, after decompression or decryption.
 
-    `private_key` is the file with the private key for an encrypted one.
+    `private_key` is the file with the private key for an encrypted one. `copy` is an open file to read in its place, from the beginning.
 
     Raises:
         ConfigError: It cannot be opened.
         CorruptionError: It is compressed, and damaged.
         StorageError: The disk failed.
     """
-    stream = standard_input() if name == STDIO_NAME else await asyncio.to_thread(_open_for_reading, Path(name))
+    stream = await asyncio.to_thread(open_input, name) if copy is None else _reopen(copy)
     content: IO[bytes] = stream
     try:
         content = await asyncio.to_thread(_decrypt_or_decompress, stream, name, private_key)
@@ -165,11 +167,24 @@ def standard_input() -> BufferedReader:
     return sys.stdin.buffer
 
 
-def _open_for_reading(path: Path) -> BufferedReader:
+def open_input(name: str) -> BufferedReader:
+    """Return standard input for `-`, else the opened file `name`. Blocks.
+
+    Raises:
+        ConfigError: It cannot be opened.
+    """
+    if name == STDIO_NAME:
+        return standard_input()
     try:
-        return path.open("rb")
+        return Path(name).open("rb")
     except OSError as error:
-        raise ConfigError(f"{path} cannot be read: {error.strerror}") from error
+        raise ConfigError(f"{Path(name)} cannot be read: {error.strerror}") from error
+
+
+def _reopen(file: IO[bytes]) -> BufferedReader:
+    """Return a reader at the beginning of `file`; closing it leaves that open."""
+    os.lseek(file.fileno(), 0, os.SEEK_SET)
+    return os.fdopen(file.fileno(), "rb", closefd=False)
 
 
 def _decrypt_or_decompress(stream: BufferedReader, name: str, private_key: Path | None) -> IO[bytes]:

@@ -5,7 +5,7 @@ from contextlib import aclosing
 from pathlib import Path
 from typing import NamedTuple
 
-from engram.cli.files import read_file_chunks
+from engram.cli.pipe_input import InputFile
 from engram.cli.progress import ProgressReporter
 from engram.errors import ConfigError
 from engram.events import Event, encode
@@ -19,7 +19,7 @@ from engram.util.wording import format_count
 class PostBackupDeletions(NamedTuple):
     """The deletions in `files` that are later than the backup with this head and tail."""
 
-    files: Sequence[str]
+    files: Sequence[InputFile]
     private_key: Path | None
     head: BackupHeader
     tail: BackupTrailer
@@ -36,10 +36,10 @@ class PostBackupDeletions(NamedTuple):
             async with aclosing(self._read_deletions(file, reader)) as deletions:
                 async for events in deletions:
                     count += len(events)
-            progress.report(f"{file} has {format_count(count, 'deletion')} later than the backup, to be reapplied")
+            progress.report(f"{file.name} has {format_count(count, 'deletion')} later than the backup, to be reapplied")
             assert reader.head is not None
             if doubt := self._find_doubt(reader.head):
-                progress.report(f"warning: {file} {doubt}")
+                progress.report(f"warning: {file.name} {doubt}")
 
     async def append_to_entries(self, entries: AsyncIterable[Sequence[Entry]]) -> AsyncGenerator[Sequence[Entry]]:
         """Yield the entries of the backup, and then one for each deletion."""
@@ -52,9 +52,9 @@ class PostBackupDeletions(NamedTuple):
                     index += 1
                     yield [Entry(term=self.tail.term, index=index, data=encode(events))]
 
-    async def _read_deletions(self, file: str, reader: ExportReader) -> AsyncGenerator[Sequence[Event]]:
+    async def _read_deletions(self, file: InputFile, reader: ExportReader) -> AsyncGenerator[Sequence[Event]]:
         """Yield the deletions of each entry of a file."""
-        async with aclosing(read_file_chunks(file, private_key=self.private_key)) as parts:
+        async with aclosing(file.read_chunks(self.private_key)) as parts:
             async for data in parts:
                 for entry in reader.feed(data):
                     assert reader.head is not None
@@ -64,7 +64,7 @@ class PostBackupDeletions(NamedTuple):
         assert reader.head is not None
         if self._is_from_same_log(reader.head) and reader.head.after > self.tail.index:
             raise ConfigError(
-                f"{file} begins after log entry {reader.head.after}, and the backup ends with entry {self.tail.index}: what was "
+                f"{file.name} begins after log entry {reader.head.after}, and the backup ends with entry {self.tail.index}: what was "
                 "deleted between them is missing. Export the deletions again, without --after"
             )
 

@@ -2,13 +2,13 @@
 
 import asyncio
 from collections.abc import AsyncGenerator, Callable, Sequence
-from contextlib import aclosing
+from contextlib import AsyncExitStack, aclosing
 from pathlib import Path
 
 import msgspec
 
-from engram.cli.files import STDIO_NAME, read_file_chunks
 from engram.cli.offline import check_data_dir_empty, open_log_after_erasure, prepare_data_dir
+from engram.cli.pipe_input import STDIN_NAMES, InputFile, open_rereadable
 from engram.cli.progress import ProgressReporter
 from engram.cli.reapply_deletions import PostBackupDeletions
 from engram.errors import ConfigError
@@ -37,20 +37,27 @@ async def run(config: Config, options: RestoreOptions, progress: ProgressReporte
         CorruptionError: The backup is damaged; nothing was written.
         StorageError: A disk failed.
     """
-    if STDIO_NAME in {options.file, *options.forgotten}:
-        raise ConfigError("a backup is read twice, the first time to check it: name a file, not '-'")
+    names = [options.file, *options.forgotten]
+    if sum(name in STDIN_NAMES for name in names) > 1:
+        raise ConfigError("only one of the backup and the lists of deletions can be '-': name the others' files")
     await asyncio.to_thread(check_data_dir_empty, config)
-    head, tail = await verify_backup(options.file, options.decrypt_with, progress)
-    later_deletions = PostBackupDeletions(options.forgotten, options.decrypt_with, head, tail)
-    await later_deletions.check_files(progress)
-    await asyncio.to_thread(prepare_data_dir, config)
     node_id = config.node_id or STANDALONE_ID
-    with progress.step("restoring the log", tail.rows, "entry") as advance:
-        async with (
-            aclosing(read_backup_entries(options.file, options.decrypt_with, advance)) as backup_entries,
-            aclosing(later_deletions.append_to_entries(backup_entries)) as entries,
-        ):
-            await create_log_file(config.log_path, entries, node_id=node_id)
+    async with AsyncExitStack() as stack:
+        backup, *deletion_lists = [
+            await stack.enter_async_context(open_rereadable(name, config.data_dir, progress)) for name in names
+        ]
+        head, tail = await verify_backup(backup, options.decrypt_with, progress)
+        later_deletions = PostBackupDeletions(deletion_lists, options.decrypt_with, head, tail)
+        await later_deletions.check_files(progress)
+        # A copy can take hours, during which a node may have started on the folder.
+        await asyncio.to_thread(check_data_dir_empty, config)
+        await asyncio.to_thread(prepare_data_dir, config)
+        with progress.step("restoring the log", tail.rows, "entry") as advance:
+            async with (
+                aclosing(read_backup_entries(backup, options.decrypt_with, advance)) as backup_entries,
+                aclosing(later_deletions.append_to_entries(backup_entries)) as entries,
+            ):
+                await create_log_file(config.log_path, entries, node_id=node_id)
     if options.forgotten:
         async with open_log_after_erasure(config, progress):  # this erases; after a crash the first start does it
             progress.report("the deleted texts are erased from all files of the node; their ids go at its first start")
@@ -62,7 +69,7 @@ async def run(config: Config, options: RestoreOptions, progress: ProgressReporte
 
 
 async def verify_backup(
-    file: str, private_key: Path | None, progress: ProgressReporter
+    file: InputFile, private_key: Path | None, progress: ProgressReporter
 ) -> tuple[BackupHeader, BackupTrailer]:
     """Read and check a whole backup, and return its head and tail.
 
@@ -70,9 +77,9 @@ async def verify_backup(
         ConfigError: There is no such file, or it is encrypted, and its key is not that in the file `private_key`.
         CorruptionError: It is damaged.
     """
-    progress.report(f"checking {file}")
+    progress.report(f"checking {file.name}")
     reader = BackupReader()
-    async with aclosing(read_file_chunks(file, private_key=private_key)) as parts:
+    async with aclosing(file.read_chunks(private_key)) as parts:
         async for data in parts:
             for rows in reader.feed(data):
                 rows.to_entries()
@@ -82,11 +89,11 @@ async def verify_backup(
 
 
 async def read_backup_entries(
-    file: str, private_key: Path | None, advance: Callable[[int], None]
+    file: InputFile, private_key: Path | None, advance: Callable[[int], None]
 ) -> AsyncGenerator[Sequence[Entry]]:
     """Yield the entries of a verified backup; `advance` gets their number."""
     reader = BackupReader()
-    async with aclosing(read_file_chunks(file, private_key=private_key)) as parts:
+    async with aclosing(file.read_chunks(private_key)) as parts:
         async for data in parts:
             for rows in reader.feed(data):
                 yield rows.to_entries()

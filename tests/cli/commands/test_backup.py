@@ -295,10 +295,3 @@ def test_backup_of_a_running_node_needs_its_url(folder: DataFolder, run: Run) ->
 
     asyncio.run(folder.write(conversation()))
     asyncio.run(with_a_node())
-
-
-def test_standard_input_cannot_be_restored(folder: DataFolder, run: Run) -> None:
-    result = run("restore", "-")
-
-    assert result.code == 2
-    assert "name a file" in result.err
