@@ -48,6 +48,9 @@ spec:
                 - |
                   engram backup --url http://engram:3000 /backups
                   find /backups -name 'engram-*.backup*' -mtime +14 -delete
+              resources:
+                requests: {cpu: 50m, memory: 128Mi}
+                limits: {memory: 512Mi}
               securityContext:
                 allowPrivilegeEscalation: false
                 readOnlyRootFilesystem: true
@@ -76,23 +79,19 @@ spec:
   accessModes: [ReadWriteOnce]
   resources: {requests: {storage: 20Gi}}
 ---
-# Forms the cluster once all nodes are there; on one that is formed it changes nothing.
+# Forms the cluster once all nodes are there. It is no hook, since hooks run after the wait for ready pods.
 apiVersion: batch/v1
 kind: Job
 metadata:
   namespace: engram
-  name: engram-init
+  # A job cannot be changed, so another pod needs another name.
+  name: engram-init-701321c7
   labels:
     app.kubernetes.io/name: engram
     app.kubernetes.io/instance: engram
     app.kubernetes.io/version: "0.8.0"
     app.kubernetes.io/managed-by: kubectl
-  annotations:
-    helm.sh/hook: post-install
-    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
 spec:
-  backoffLimit: 60
-  ttlSecondsAfterFinished: 600
   template:
     metadata:
       labels:
@@ -113,11 +112,26 @@ spec:
         - name: init
           image: engram:0.8.0
           imagePullPolicy: IfNotPresent
-          command: [engram, cluster, init, --url, "http://engram-0.engram-nodes.engram.svc.cluster.local:3000"]
+          # A formed cluster may ask for a key that this job lacks; /ready never does.
+          command:
+            - bash
+            - -c
+            - |
+              until python -c 'import sys, urllib.request as r; r.urlopen(sys.argv[1], timeout=5)' http://engram-0.engram-nodes.engram.svc.cluster.local:3000/ready 2>/dev/null; do
+                engram cluster init --url http://engram-0.engram-nodes.engram.svc.cluster.local:3000 || sleep 2
+              done
+          resources:
+            requests: {cpu: 50m, memory: 128Mi}
+            limits: {memory: 512Mi}
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
             capabilities: {drop: [ALL]}
+          volumeMounts: [{name: backups, mountPath: /backups, readOnly: true}]
+      # Most clusters make a volume only for its first pod, and `helm install --wait` waits for it.
+      volumes:
+        - name: backups
+          persistentVolumeClaim: {claimName: engram-backups}
 ---
 apiVersion: apps/v1
 kind: StatefulSet
@@ -194,9 +208,9 @@ spec:
             httpGet: {path: /health, port: http}
             periodSeconds: 2
             failureThreshold: 300
-          # It is ready while it waits for others, too: else the first one would wait for ever.
+          # The leader finds a new pod only when its name resolves anew. Until then it gets no requests, and the next one keeps running.
           readinessProbe:
-            httpGet: {path: "/ready?waiting=true", port: http}
+            httpGet: {path: /ready, port: http}
             periodSeconds: 2
             timeoutSeconds: 3
             failureThreshold: 2

@@ -31,6 +31,11 @@ def manifests() -> Mapping[tuple[str, str], Any]:
     return {(one["kind"], one["metadata"]["name"]): one for one in documents}
 
 
+def _build_image_environ(home: Path) -> Mapping[str, str]:
+    bin_folder = Path(sys.executable).parent
+    return {"PATH": f"{bin_folder}:{os.environ['PATH']}", "PYTHONPATH": str(PROJECT), "HOME": str(home)}
+
+
 class Pod:
     """A pod of the StatefulSet."""
 
@@ -58,8 +63,7 @@ class Pod:
     async def start(self) -> None:
         """Start it; return when it is ready."""
         self._folder.mkdir(exist_ok=True)
-        bin_folder = Path(sys.executable).parent
-        passed = {"PATH": f"{bin_folder}:{os.environ['PATH']}", "PYTHONPATH": str(PROJECT), "HOME": str(self._folder)}
+        passed = _build_image_environ(self._folder)
         with (self._folder / "log").open("ab") as log:
             self._process = await asyncio.create_subprocess_exec(
                 *self._command, cwd=self._folder, env={**passed, **self._environ}, stdout=log, stderr=log
@@ -93,30 +97,33 @@ class Cluster:
         self._names = {name: f"127.0.0.1:{find_free_port()}" for name in names}
         self.pods = [Pod(ordinal, nodes["template"]["spec"], self._names, folder) for ordinal in range(len(pods))]
         self.address = self._names["engram:3000"]
+        self._folder = folder
         self._turn = 0
 
     @asynccontextmanager
     async def running(self) -> AsyncIterator[None]:
-        """Run all pods and the Service."""
+        """Run all pods, the Job and the Service. As `helm install --wait` does, wait until the pods are ready."""
         host, _, port = self.address.rpartition(":")
         async with AsyncExitStack() as stack:
             for pod in self.pods:
                 stack.push_async_callback(pod.stop)
-            await asyncio.gather(*(pod.start() for pod in self.pods))
+            await asyncio.gather(self.form(), *(pod.start() for pod in self.pods))
             service = await asyncio.start_server(self._lead, host, int(port))
             stack.callback(service.close)
             yield
 
     async def form(self) -> None:
         """Run the Job."""
-        [container] = manifests()["Job", "engram-init"]["spec"]["template"]["spec"]["containers"]
+        [pod] = [one["spec"]["template"]["spec"] for (kind, _), one in manifests().items() if kind == "Job"]
         url = f"http://127.0.0.1:{self.pods[0].port}"
-        command = [url if "://" in word else word for word in container["command"][1:]]
-        job = await asyncio.create_subprocess_exec(
-            sys.executable, "-m", "engram", *command, cwd=PROJECT, stdout=asyncio.subprocess.PIPE
-        )
-        output, _ = await job.communicate()
-        assert job.returncode == 0, output
+        command = [re.sub(r"http://[\w.-]+:3000", url, word) for word in pod["containers"][0]["command"]]
+        job = await asyncio.create_subprocess_exec(*command, cwd=self._folder, env=_build_image_environ(self._folder))
+        try:
+            async with asyncio.timeout(READY_S_MAX):
+                assert await job.wait() == 0
+        finally:
+            with suppress(ProcessLookupError):
+                job.kill()
 
     async def update(self) -> None:
         """Replace every pod, as after a change of the image."""

@@ -94,6 +94,42 @@ def test_jobs_use_the_configured_key(kind: str) -> None:
     assert env(settings={"ENGRAM_OPERATOR_KEY": "k" * 32}) == [{"name": "ENGRAM_KEY", "value": "k" * 32}]
 
 
+def list_pods(values: Mapping[str, Any]) -> Mapping[str, Any]:
+    """Return the pod of each object that has one, by the object's kind."""
+    objects = [one for one in render_chart(values) if one["kind"] in {"StatefulSet", "Job", "CronJob"}]
+    return {one["kind"]: one["spec"].get("jobTemplate", one)["spec"]["template"]["spec"] for one in objects}
+
+
+def test_every_pod_passes_a_quota_and_runs_where_the_nodes_may() -> None:
+    pods = list_pods({**FULL, **UPLOAD})
+
+    assert len(pods) == 3
+    for pod in pods.values():
+        assert (pod["nodeSelector"], pod["tolerations"]) == (FULL["nodeSelector"], FULL["tolerations"])
+        for container in [*pod.get("initContainers", ()), *pod["containers"]]:
+            assert container["resources"]["requests"].keys() == {"cpu", "memory"}
+            assert "memory" in container["resources"]["limits"]
+
+
+def test_an_installation_that_waits_needs_no_hook_and_no_unused_volume() -> None:
+    """Helm runs hooks after its wait, and most clusters bind a claim only for its first pod."""
+    objects = list(render_chart({}))
+    [claim] = [one["metadata"]["name"] for one in objects if one["kind"] == "PersistentVolumeClaim"]
+
+    assert not any("helm.sh/hook" in one["metadata"].get("annotations", {}) for one in objects)
+    assert [each["persistentVolumeClaim"]["claimName"] for each in list_pods({})["Job"]["volumes"]] == [claim]
+    assert "volumes" not in list_pods({"backup": {"enabled": False}})["Job"]
+
+
+def test_the_forming_job_gets_a_new_name_only_with_a_new_pod() -> None:
+    """Kubernetes refuses to change the pod of a Job."""
+
+    def name(**values: Any) -> str:
+        return next(one["metadata"]["name"] for one in render_chart(values) if one["kind"] == "Job")
+
+    assert name() == name(replicas=5) != name(image={"tag": "next"})
+
+
 def test_nightly_job_can_have_its_own_key() -> None:
     of_secret = {"secretKeyRef": {"name": "backups", "key": "ENGRAM_KEY"}}
 

@@ -27,11 +27,11 @@ async def test_an_update_loses_no_write_and_refuses_none(tmp_path: Path) -> None
         return count
 
     async with cluster.running():
-        await cluster.form()
         async with asyncio.TaskGroup() as group:
             writing = [group.create_task(write(number)) for number in range(CLIENTS)]
             await cluster.update()
             is_over.set()
+        await cluster.form()  # a new image brings a new Job
         async with AsyncEngram(f"http://{cluster.address}", consistency="linearizable") as engram:
             sessions = [engram.session(f"s{number}") for number in range(CLIENTS)]
             stored = [[message.content async for message in session.messages()] for session in sessions]
