@@ -2,16 +2,13 @@
 # Form the cluster of docker-compose.cluster.yml: wait for its nodes, initialise it, wait for a leader, show it.
 # Needs bash and curl. Running it again changes nothing.
 #
-#   HTTP_PORT_1, HTTP_PORT_2, HTTP_PORT_3   ports of the nodes  (3000, 3001, 3002)
-#   NODE_HOST                               where they are      (127.0.0.1)
-#   WAIT_S                                  patience in seconds (30)
-#   ENGRAM_KEY                              where the nodes ask for one: scripts/asking.sh
+#   WAIT_S   patience in seconds (30)
+#
+# scripts/asking.sh has the settings for the nodes' addresses and key.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 source scripts/asking.sh
 
-ports=("${HTTP_PORT_1:-3000}" "${HTTP_PORT_2:-3001}" "${HTTP_PORT_3:-3002}")
-host=${NODE_HOST:-127.0.0.1}
 wait_s=${WAIT_S:-30}
 
 fail() {

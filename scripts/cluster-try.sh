@@ -7,6 +7,7 @@
 #   BASE_IMAGES                          a command that makes missing base images where none can be pulled
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
+source scripts/compose.sh
 
 export COMPOSE_PROJECT_NAME=${COMPOSE_PROJECT_NAME:-engram-try}
 python_image=${PYTHON_IMAGE:-python:3.12-slim-bookworm}
@@ -45,13 +46,7 @@ finish() {
 
 command -v docker >/dev/null || skip 'docker is not installed'
 docker info >/dev/null 2>&1 || skip 'the Docker daemon does not answer: docker info says why'
-if docker compose version >/dev/null 2>&1; then
-    COMPOSE='docker compose'
-elif command -v docker-compose >/dev/null; then
-    COMPOSE=docker-compose
-else
-    skip 'there is neither "docker compose" nor docker-compose'
-fi
+COMPOSE=$(find_compose) || skip "$COMPOSE"
 COMPOSE="$COMPOSE -f docker-compose.cluster.yml"
 export COMPOSE
 

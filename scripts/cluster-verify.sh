@@ -1,25 +1,23 @@
 #!/usr/bin/env bash
 # Check the running cluster of docker-compose.cluster.yml from outside, one line for each criterion; the exit code is 0
 # only if all pass. It kills the leader's container and starts it again, and writes to sessions of its own, which it
-# deletes. Needs bash, curl, and Docker with Compose.
+# deletes. Needs bash, curl, and Docker with Compose 2.24 or newer.
 #
 #   scripts/cluster-verify.sh                all criteria
 #   scripts/cluster-verify.sh digests        only this: are the read models of all nodes the same? It changes nothing
 #
-#   HTTP_PORT_1, HTTP_PORT_2, HTTP_PORT_3   ports of the nodes              (3000, 3001, 3002)
-#   NODE_HOST                               where they are                  (127.0.0.1)
 #   ADVERTISE_HOST                          what redirects must name        (127.0.0.1)
 #   WAIT_S                                  patience with a node that starts, in seconds (30)
 #   COMPOSE                                 what runs `kill` and `start` of a service
 #                                           (docker compose or docker-compose, with the cluster's file)
-#   ENGRAM_KEY                              where the nodes ask for one: scripts/asking.sh
+#
+# scripts/asking.sh has the settings for the nodes' addresses and key.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 source scripts/asking.sh
+source scripts/compose.sh
 
-ports=("${HTTP_PORT_1:-3000}" "${HTTP_PORT_2:-3001}" "${HTTP_PORT_3:-3002}")
-host=${NODE_HOST:-127.0.0.1}
-advertised=${ADVERTISE_HOST:-127.0.0.1}
+advertised=$(setting ADVERTISE_HOST 127.0.0.1)
 wait_s=${WAIT_S:-30}
 run=$$-$RANDOM
 session=verify-$run
@@ -154,12 +152,15 @@ replication() {
     why="index $index is on all three"
 }
 
+is_loopback() { [[ $1 == 127.* || $1 == localhost || $1 == '[::1]' ]]; } # HOST
+
 redirect() {
-    local node answer path wanted
+    local node answer path wanted forwards=$key # most clients send no key where a redirect leads
+    if is_loopback "$advertised" && ! is_loopback "$host"; then forwards=yes; fi
     path=/sessions/$session%2Fa%20b/messages
     wanted=http://$advertised:${ports[leader - 1]}
     for node in $(others "$leader"); do
-        if [ -z "$key" ]; then # with one it passes the write on: most clients send none where a redirect leads
+        if [ -z "$forwards" ]; then
             answer=$(post "$(url "$node")$path" m1)
             [ "$(status <<<"$answer")" = 307 ] || { why="node $node answered $(status <<<"$answer") to a write"; return 1; }
             [ "$(header Location <<<"$answer")" = "$wanted$path" ] ||
@@ -171,7 +172,7 @@ redirect() {
         has "$node" "over-$node" || { why="node $node does not show what went through it"; return 1; }
     done
     why="followers send writes to $wanted"
-    if [ -n "$key" ]; then why='followers pass writes on to the leader'; fi
+    if [ -n "$forwards" ]; then why='followers pass writes on to the leader'; fi
 }
 
 linearizable() {
@@ -297,11 +298,6 @@ check() { # NAME
     fi
 }
 
-if [ -z "${COMPOSE:-}" ]; then
-    COMPOSE='docker compose'
-    if ! docker compose version >/dev/null 2>&1; then COMPOSE=docker-compose; fi
-    COMPOSE="$COMPOSE -f docker-compose.cluster.yml"
-fi
 command -v curl >/dev/null || { echo 'cluster-verify: curl is needed' >&2; exit 2; }
 
 all=(election replication redirect linearizable metrics summary knowledge failover rejoin digests forget)
@@ -310,6 +306,10 @@ case "$*" in
 digests) criteria=(digests) ;;
 *) echo "cluster-verify: it takes 'digests', or nothing: not '$*'" >&2; exit 2 ;;
 esac
+if [ -z "${COMPOSE:-}" ] && [ "$*" != digests ]; then
+    COMPOSE=$(find_compose) || { echo "cluster-verify: $COMPOSE" >&2; exit 2; }
+    COMPOSE="$COMPOSE -f docker-compose.cluster.yml"
+fi
 for criterion in "${criteria[@]}"; do check "$criterion"; done
 if ((failed > 0)); then
     echo "FAIL: $failed of ${#criteria[@]} criteria"

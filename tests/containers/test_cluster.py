@@ -12,7 +12,7 @@ from tests.server_process import find_free_port
 
 PROJECT = Path(__file__).parents[2]
 
-INSTALL_DOCKER = "apt-get install docker.io docker-compose"
+INSTALL_DOCKER = "apt-get install docker.io, and Compose from docker.com"
 
 TRY_S_MAX = 1500
 """An image that has to be built from nothing takes ten minutes on a busy machine."""

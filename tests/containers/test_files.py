@@ -1,4 +1,4 @@
-"""The container files use only existing settings, and only syntax that old and new builders and Compose versions accept."""
+"""The container files use only existing settings, and only syntax that old and new builders, and Compose from 2.24 on, accept."""
 
 import os
 import re
@@ -88,7 +88,7 @@ OF_A_CLUSTER = {"RAFT_TLS", "RAFT_TLS_DIR", "ENGRAM_HEARTBEAT_MS", "ENGRAM_ELECT
 class TestCompose:
     @pytest.mark.parametrize(("path", "service", "others"), [(ONE, "engram", OF_A_CLUSTER), (CLUSTER, "node-1", set())])
     def test_every_setting_reaches_the_node(self, path: Path, service: str, others: set[str]) -> None:
-        """Compose reads `.env` only to interpolate `${...}`: a container gets only the variables listed in its environment."""
+        """Of the shell's variables, a container gets only those that are listed in its environment."""
         setting_names = {setting.name for setting in SETTINGS if setting.used} - OF_THE_FILES - others
         overrides = {name: f"said of {name}" for name in setting_names}
 
@@ -101,6 +101,12 @@ class TestCompose:
         overrides = dict.fromkeys(["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "HF_TOKEN", "HF_ENDPOINT"], "given")
 
         assert overrides.items() <= environment(path, service, overrides).items()
+
+    @pytest.mark.parametrize(("path", "service"), [(ONE, "engram"), (CLUSTER, "node-1")])
+    def test_no_setting_for_a_node_on_the_host_reaches_the_container(self, path: Path, service: str) -> None:
+        """All of `.env` passes, unless the file sets the name. With another path for its log, a node would start empty."""
+        assert "env_file: [{path: .env, required: false}]" in path.read_text()
+        assert OF_THE_FILES | {"HF_HOME", "HF_HUB_CACHE"} <= environment(path, service, {}).keys()
 
     @pytest.mark.parametrize("path", COMPOSE_FILES)
     def test_compose_variables_are_not_mistaken_for_settings(self, path: Path) -> None:
@@ -152,7 +158,7 @@ class TestCompose:
         "newer",
         [r"^version:", r"^name:", r"^include:", "start_interval", "host_ip", r"\$\{[^}]*\$\{", r"^ +develop:"],
     )
-    def test_compose_files_work_with_all_compose_versions(self, path: Path, newer: str) -> None:
+    def test_compose_files_avoid_syntax_that_old_engines_refuse(self, path: Path, newer: str) -> None:
         assert re.search(newer, path.read_text(), re.MULTILINE) is None
 
 

@@ -1,5 +1,8 @@
 """The folders of a node."""
 
+import os
+import subprocess
+import sys
 from pathlib import Path
 
 import pytest
@@ -35,3 +38,18 @@ def test_file_in_place_of_the_lancedb_folder_is_refused(tmp_path: Path) -> None:
         check_lance_folder(str(tmp_path / "lancedb"))
     for uri in (str(tmp_path), str(tmp_path / "new"), "s3://bucket/memories"):
         check_lance_folder(uri)
+
+
+@pytest.mark.node
+def test_a_folder_of_another_user_is_refused_with_the_remedy() -> None:
+    program = """
+import os, pathlib
+from engram.disk.folders import create_data_folders
+if os.getuid() == 0:
+    os.setuid(10001)
+create_data_folders([pathlib.Path("/")], 0o077)
+"""
+
+    result = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, check=False)
+
+    assert f"give it to that user with `chown -R {os.getuid() or 10001}`" in result.stderr
