@@ -46,7 +46,8 @@ from benchmarks.speed.chat_load import (
 from benchmarks.speed.sustained_rate import find_highest_rate, run_trial
 from engram.inference.pretrained.recall_model import load_recall_model
 from engram.inference.pretrained.sentence_model import MINILM_NAME
-from engram.node.frontends.autoscale import detect_frontend_count
+from engram.node.memory_plan import detect_machine, plan_memory
+from engram.settings.config import Config
 from tests.cluster.cluster_process import Cluster, ClusterOptions
 from tests.server_process import PROJECT, ServerProcess, find_free_port
 
@@ -126,7 +127,7 @@ async def _measure_prompts(load: ChatLoad, port: int, sizes: RunSizes) -> Table:
     table.add_row(
         *(f"{statistics.median(of_rounds):.1f}" for of_rounds in rates.values()),
         f"{statistics.median(ratios):.2f} ({min(ratios):.2f} to {max(ratios):.2f})",
-        f"{await read_metric(port, FRONTENDS)} of {detect_frontend_count()}",
+        f"{await read_metric(port, FRONTENDS)} of {plan_memory(Config.from_env({}), detect_machine()).frontend_count}",
     )
     return table
 

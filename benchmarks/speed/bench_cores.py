@@ -26,7 +26,9 @@ from rich.table import Table
 
 from benchmarks.measurement.http_connection import HttpConnection, build_request, session_path
 from benchmarks.measurement.random_conversations import ConversationGenerator
-from engram.node.frontends.autoscale import CLIENT_SAMPLE_S, detect_frontend_count
+from engram.node.frontends.autoscale import CLIENT_SAMPLE_S
+from engram.node.memory_plan import detect_machine, plan_memory
+from engram.settings.config import Config
 from tests.server_process import ServerProcess, find_free_port
 
 SEED = 20260701
@@ -155,7 +157,7 @@ async def _fill_session(port: int) -> None:
 
 def _wait_for_frontends(server: ServerProcess, frontends: str) -> None:
     """Wait until all frontends serve. With `auto`, the node starts them only under load, so load is generated."""
-    count = detect_frontend_count() if frontends == "auto" else int(frontends)
+    count = plan_memory(Config.from_env({"ENGRAM_FRONTS": frontends}), detect_machine()).frontend_count
     sent = context_requests(ConversationGenerator(SEED))
     while server.log.count("a frontend is serving") < count:
         uvloop.run(_measure_throughput(server.port, max(CLIENTS), sent, POLL_S))

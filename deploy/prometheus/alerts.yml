@@ -100,6 +100,12 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} gave up {{ $labels.work }} for {{ $value | humanize }} messages or sessions"
           runbook: docs/runbook.md#engramworkabandoned
+      - alert: EngramProcessFails
+        expr: increase(engram_process_failures_total[1h]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "The process {{ $labels.process }} of {{ $labels.instance }} has failed {{ $value | humanize }} times in an hour"
+          runbook: docs/runbook.md#engramprocessfails
       - alert: EngramNodesDiffer
         expr: |
           max by (namespace, job, model) (engram_read_model_digest) != min by (namespace, job, model) (engram_read_model_digest)

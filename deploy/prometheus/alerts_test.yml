@@ -28,6 +28,7 @@ tests:
       - {series: 'engram_memory_context_requests_total{job="engram", instance="a"}', values: 0+100x240}
       - {series: 'engram_contexts_degraded_total{job="engram", instance="a"}', values: 0+1x240}
       - {series: 'engram_work_abandoned_total{job="engram", instance="a", work="embed"}', values: 2x240}
+      - {series: 'engram_process_failures_total{job="engram", instance="a", process="feeds"}', values: 1x240}
       - {series: 'engram_read_model_digest{job="engram", instance="a", model="messages"}', values: 7x240}
       - {series: 'engram_read_model_digest{job="engram", instance="b", model="messages"}', values: 7x120 8x120}
       - {series: 'engram_read_model_digest_index{job="engram", instance="a"}', values: 100x240}
@@ -48,6 +49,7 @@ tests:
       - {alertname: EngramRecallModelBehind, eval_time: 55m}
       - {alertname: EngramContextsDegraded, eval_time: 55m}
       - {alertname: EngramWorkAbandoned, eval_time: 55m}
+      - {alertname: EngramProcessFails, eval_time: 55m}
       - {alertname: EngramNodesDiffer, eval_time: 55m}
       - {alertname: EngramCertificateExpires, eval_time: 55m}
       - {alertname: EngramBackupOld, eval_time: 55m}
@@ -121,6 +123,7 @@ tests:
       - {series: 'engram_memory_context_requests_total{job="engram", instance="a"}', values: 0+100x240}
       - {series: 'engram_contexts_degraded_total{job="engram", instance="a"}', values: 0+20x240}
       - {series: 'engram_work_abandoned_total{job="engram", instance="a", work="embed"}', values: 0x120 4x120}
+      - {series: 'engram_process_failures_total{job="engram", instance="a", process="feeds"}', values: 0x120 1x120}
       - {series: 'engram_read_model_digest{job="engram", instance="a", model="messages"}', values: 7x240}
       - {series: 'engram_read_model_digest{job="engram", instance="b", model="messages"}', values: 8x240}
       - {series: 'engram_read_model_digest_index{job="engram", instance="a"}', values: 100x240}
@@ -142,6 +145,7 @@ tests:
           - {labels: '{alertname="EngramRecallModelBehind"}', value: 1}
           - {labels: '{alertname="EngramContextsDegraded"}', value: 1}
           - {labels: '{alertname="EngramWorkAbandoned"}', value: 1}
+          - {labels: '{alertname="EngramProcessFails"}', value: 1}
           - {labels: '{alertname="EngramNodesDiffer"}', value: 1}
           - {labels: '{alertname="EngramMemoryDamaged"}', value: 1}
 

@@ -19,7 +19,14 @@ from engram.errors import NotReadyError, UnreadableFileError, UnsupportedFormatE
 from engram.file_formats.detection import FileFormat, Parser
 from engram.file_formats.plain_text import TextTooLargeError
 from engram.file_formats.unread import UnreadKind
-from engram.processes.failures import clear_failure, describe_start_error, record_failure
+from engram.processes.failures import (
+    clear_failure,
+    count_failure,
+    describe_exit,
+    describe_start_error,
+    is_killed,
+    record_failure,
+)
 from engram.processes.spawn import start_python
 from engram.util import system
 
@@ -53,6 +60,10 @@ class ParserLimits(NamedTuple):
         return f"{self.memory_bytes // 1024**2} MiB of memory"
 
 
+class ParserMemoryError(UnreadableFileError):
+    """A parser has run out of the memory that it was given, or has crashed as some libraries do then."""
+
+
 class ExtractedText(NamedTuple):
     """The text of a file, the format that the file had, and what was not read."""
 
@@ -72,10 +83,10 @@ async def run_parser(parser: Parser, suffix: str, data: bytes, limits: ParserLim
         async with asyncio.timeout(limits.time_s):
             while not running.done():
                 if child.exceeds_memory(limits.memory_bytes):
-                    raise _build_limit_error(limits.memory_text)
+                    raise ParserMemoryError(_describe_excess(limits.memory_text))
                 await asyncio.wait([running], timeout=None if system.IS_LINUX else MEMORY_CHECK_S)
     except TimeoutError:
-        raise _build_limit_error(f"{limits.time_s:g} seconds") from None
+        raise UnreadableFileError(_describe_excess(f"{limits.time_s:g} seconds")) from None
     finally:
         child.kill()
         await asyncio.wait([running])
@@ -90,6 +101,10 @@ async def run_parser(parser: Parser, suffix: str, data: bytes, limits: ParserLim
         record_failure(_PROCESS_NAME, "has ended with exit code 1")
         raise RuntimeError(f"the parser did not start: {output[-2000:].decode(errors='replace')}")
     clear_failure(_PROCESS_NAME)
+    if is_killed(exit_code):
+        count_failure(_PROCESS_NAME)
+        _log.warning("a file parser %s; the upload can be repeated", describe_exit(exit_code))
+        raise NotReadyError(f"the parser for this file {describe_exit(exit_code)}; try again")
     return _parse_reply(exit_code, output, limits)
 
 
@@ -152,11 +167,10 @@ def _build_import_path() -> str:
 
 def _parse_reply(exit_code: int, output: bytes, limits: ParserLimits) -> ExtractedText:
     if exit_code != 0 and b"memory allocation of " in output:  # Rust aborts when it gets no memory
-        raise _build_limit_error(limits.memory_text)
+        raise ParserMemoryError(_describe_excess(limits.memory_text))
     if exit_code != 0:
-        raise UnreadableFileError(
-            f"the parser crashed with exit code {exit_code}: the file is damaged, or needs more than {limits.memory_text}"
-        )
+        cause = f"the file is damaged, or needs more than {limits.memory_text}"
+        raise ParserMemoryError(f"the parser crashed with exit code {exit_code}: {cause}")
     match json.loads(output.rpartition(b"\n")[2]):
         case ["text", text, file_format, unread]:
             return ExtractedText(text, file_format, unread)
@@ -167,8 +181,8 @@ def _parse_reply(exit_code: int, output: bytes, limits: ParserLimits) -> Extract
         case ["unreadable", message]:
             raise UnreadableFileError(message)
         case _:
-            raise _build_limit_error(limits.memory_text)
+            raise ParserMemoryError(_describe_excess(limits.memory_text))
 
 
-def _build_limit_error(limit: str) -> UnreadableFileError:
-    return UnreadableFileError(f"the parser needed more than {limit}, which is the limit")
+def _describe_excess(limit: str) -> str:
+    return f"the parser needed more than {limit}, which is the limit"

@@ -7,6 +7,7 @@ import subprocess
 import sys
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
+from pathlib import Path
 from typing import Any, Final
 
 DETACHED: Final[Mapping[str, Any]] = {
@@ -14,6 +15,9 @@ DETACHED: Final[Mapping[str, Any]] = {
     "creationflags": getattr(subprocess, "CREATE_NO_WINDOW", 0),
 }
 """Options of `Popen` for a child that does not get the terminal's Ctrl-C. Each is ignored where the other applies."""
+
+OOM_SCORE_ADJUSTMENT: Final = 1000
+"""The highest: when memory runs out, Linux kills any child before the main process, which can start it again."""
 
 
 def start_python(
@@ -25,7 +29,11 @@ def start_python(
         sys.platform == "win32"
     ):  # an environment's `python.exe` only launches another, so skip it as `multiprocessing` does
         program, environ = getattr(sys, "_base_executable", program), {**environ, "__PYVENV_LAUNCHER__": program}
-    return subprocess.Popen([program, *arguments], env=environ, **options)  # noqa: S603 - this interpreter
+    process = subprocess.Popen([program, *arguments], env=environ, **options)  # noqa: S603 - this interpreter
+    if sys.platform == "linux":
+        with suppress(OSError):  # it has ended already, or /proc is read-only
+            Path(f"/proc/{process.pid}/oom_score_adj").write_bytes(b"%d" % OOM_SCORE_ADJUSTMENT)
+    return process
 
 
 def start_with_sockets(arguments: Sequence[str], sockets: Sequence[socket.socket]) -> subprocess.Popen[bytes]:

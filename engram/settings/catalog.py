@@ -154,7 +154,7 @@ FRONTENDS = Setting[int | None](
     default_text="`auto`",
     description="The number of frontend processes, which serve HTTP beside the main process so that a node uses [more "
     "than one core](rules-operations.md#frontend-processes). `auto` starts them when several clients keep the "
-    "node busy: one per core, but at most 8 and at most one per 512 MB of memory beyond the first 512, and none on a single "
+    "node busy: one per core, but at most 8, only as many as [fit into its memory](rules-operations.md#memory-and-disk), and none on a single "
     "core. Frontends need Linux.",
 )
 UMASK = Setting(
@@ -415,7 +415,7 @@ RECALL_CACHE_MB = Setting(
     group=Group.MEMORY,
     description="RAM for the search indexes of the sessions in use. The [caches](rules-operations.md#memory-and-disk) for documents, "
     "facts, notes, files and prompts follow from it. All [processes](rules-operations.md#frontend-processes) share it; unless it is set, "
-    "it grows to 64 for each frontend that `ENGRAM_FRONTS=auto` starts.",
+    "it grows to 64 for each frontend that `ENGRAM_FRONTS=auto` starts, and shrinks to fit a memory limit.",
 )
 REDIS_URL = Setting[str | None](
     "REDIS_URL",

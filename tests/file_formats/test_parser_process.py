@@ -6,12 +6,20 @@ import signal
 import subprocess
 import sys
 from contextlib import suppress
+from itertools import chain, repeat
 from pathlib import Path
 
 import pytest
 
-from engram.errors import OverloadedError, TooLargeError, UnreadableFileError
-from engram.file_formats.extractor import PARSER_LIMITS, PARSERS_MAX, WAITING_FILES_MAX, TextExtractor
+from engram.errors import NotReadyError, OverloadedError, TooLargeError, UnreadableFileError
+from engram.file_formats.extractor import (
+    PARSER_LIMITS,
+    PARSERS_MAX,
+    WAITING_FILES_MAX,
+    FreeMemory,
+    ParserMemory,
+    TextExtractor,
+)
 from tests.deadlines import DEADLINE_S
 from tests.file_formats.samples import build_docx, build_pdf
 from tests.log.nodes import until
@@ -82,6 +90,54 @@ async def test_a_crash_of_the_parser_fails_only_its_file() -> None:
     assert isinstance(error, UnreadableFileError)
     assert "the parser crashed" in str(error)
     assert (await extractor.extract("a.pdf", PDF)).text == "Cats are allowed.\f"
+
+
+@on_linux
+async def test_a_killed_parser_is_not_blamed_on_its_file(caplog: pytest.LogCaptureFixture) -> None:
+    async def kill() -> str:
+        [pid] = await wait_for_parsers(1)
+        adjustment = read_process_file(pid, "oom_score_adj")
+        os.kill(pid, signal.SIGKILL)
+        return adjustment
+
+    error, adjustment = await asyncio.gather(
+        TextExtractor().extract("a.html", SLOW_PAGE), kill(), return_exceptions=True
+    )
+
+    assert isinstance(error, NotReadyError)
+    assert "was killed" in str(error)
+    assert [record.levelname for record in caplog.records if "was killed" in record.getMessage()] == ["WARNING"]
+    assert int(adjustment) == 1000
+
+
+@on_linux
+class TestInANodeWithLittleMemory:
+    LARGE_PAGE = b"<p>Cats<!--" + b"a" * 45_000_000 + b"-->"
+    """It needs more than 64 MiB, and less than 512."""
+
+    @staticmethod
+    def build_extractor(free_mib, idle_mib, wait_s=DEADLINE_S):
+        """The last of `free_mib` stays."""
+        sizes = chain(free_mib, repeat(free_mib[-1]))
+        return TextExtractor(
+            memory=ParserMemory(lambda: FreeMemory(next(sizes) << 20, idle_mib << 20), "buy more", wait_s)
+        )
+
+    async def test_a_small_file_does_not_wait_for_background_work(self):
+        assert (await self.build_extractor([64], 512).extract("a.pdf", PDF)).format == "pdf"
+
+    async def test_a_large_file_waits_until_its_parser_fits(self):
+        extractor = self.build_extractor([10, 64, 64, 64, 512], 512)
+
+        assert (await extractor.extract("a.html", self.LARGE_PAGE)).text == "Cats"
+
+    async def test_a_file_that_can_never_fit_is_refused_with_the_limit_and_the_remedy(self):
+        with pytest.raises(UnreadableFileError, match=r"more than 64 MiB of memory.*; buy more"):
+            await self.build_extractor([64], 70).extract("a.html", self.LARGE_PAGE)
+
+    async def test_a_node_that_stays_busy_asks_for_a_retry(self):
+        with pytest.raises(OverloadedError, match=r"the 64 MiB of memory that are free.* or buy more"):
+            await self.build_extractor([64], 512, wait_s=0.01).extract("a.html", self.LARGE_PAGE)
 
 
 @on_linux

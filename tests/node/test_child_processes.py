@@ -1,6 +1,7 @@
-"""A node whose child processes cannot start."""
+"""A node whose processes are killed, or cannot start."""
 
 import json
+import re
 import sys
 import urllib.error
 import urllib.request
@@ -58,3 +59,35 @@ def test_node_reports_children_that_cannot_start_and_starts_them_later(tmp_path:
         for name in ("feeds", "file parser", "frontend 0", "long texts"):
             assert f"{name} cannot start (No such file or directory)" in problems["processes"]
         assert server.stop() == 0
+
+
+def read_failures(server: ServerProcess) -> dict[str, int]:
+    counts = re.findall(r'process_failures_total{process="(.*)"} (\d+)', request(f"{server.url}/metrics"))
+    return {name: int(count) for name, count in counts}
+
+
+@pytest.mark.linux("frontends run only there")
+def test_the_kernel_would_take_each_child_first_and_each_kill_is_counted(tmp_path: Path, free_port: int) -> None:
+    with ServerProcess(tmp_path, free_port, {"ENGRAM_FRONTS": "1"}) as server:
+        wait_until(lambda: "a frontend is serving" in server.log and not read_problems(server))
+        before, children = read_failures(server), psutil.Process(server.pid).children()
+        adjustments = [int(Path(f"/proc/{child.pid}/oom_score_adj").read_text()) for child in children]
+
+        for child in children:
+            child.kill()
+        wait_until(lambda: server.log.count("was killed, perhaps for lack of memory") == 2, lambda: server.log)
+
+        assert adjustments == [1000, 1000]
+        assert set(before.values()) == {0}
+        assert read_failures(server) == before | {"feeds": 1, "frontend": 1}
+
+
+def test_only_a_start_after_a_kill_says_that_the_last_run_did_not_end_cleanly(tmp_path: Path, free_port: int) -> None:
+    counts = []
+    with ServerProcess(tmp_path, free_port) as server:
+        for end in (server.stop, server.kill, server.stop):
+            end()
+            server.start()
+            counts.append(server.log.count("did not end cleanly"))
+
+    assert counts == [0, 1, 1]

@@ -67,6 +67,7 @@ async def test_killed_process_is_restarted_and_ends_with_its_supervisor(
 
     [error_record] = [record for record in caplog.records if record.levelname == "ERROR"]
     assert (vars(error_record)["what"], vars(error_record)["exit_code"]) == ("echo", -signal.SIGKILL)
+    assert vars(error_record)["reason"] == "was killed, perhaps for lack of memory"
     for pid in pids:
         with pytest.raises(ProcessLookupError):
             os.kill(pid, 0)

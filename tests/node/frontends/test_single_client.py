@@ -16,10 +16,11 @@ from tests.server_process import PROJECT, ServerProcess, find_free_port
 pytestmark = [pytest.mark.linux("frontends run only there"), pytest.mark.node]
 
 EAGER_AUTOSCALING = """
+from engram.node import memory_plan
 from engram.node.frontends import autoscale
 autoscale.BUSY_CPU_SHARE = 0
 autoscale.SINGLE_CLIENT_REQUESTS_MIN = 1
-autoscale.detect_frontend_count = lambda: 2
+memory_plan.detect_machine = lambda: memory_plan.Machine(2, 8 * 1024**3, None)
 """
 """A busy test machine gives a node neither a whole core nor many requests a second."""
 

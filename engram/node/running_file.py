@@ -1,0 +1,27 @@
+"""The file by which a start learns that the last run was killed, or lost its power."""
+
+import logging
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from typing import Final
+
+from engram.node.published_files import publish_file
+
+FILE_NAME: Final = "running"
+"""Name of the file in the data folder."""
+
+_log = logging.getLogger(__name__)
+
+
+@contextmanager
+def mark_running(folder: Path) -> Iterator[None]:
+    """Warn if the last run has left its mark, and keep this one's for the time of the block. The folder must be locked."""
+    path = folder / FILE_NAME
+    if path.exists():
+        _log.warning(
+            "the last run of this node did not end cleanly: it was killed, perhaps for lack of memory, or the machine "
+            "stopped; acknowledged writes are safe"
+        )
+    with publish_file(path, ""):
+        yield
