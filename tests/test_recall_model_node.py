@@ -358,3 +358,43 @@ async def test_the_next_leader_goes_on_and_all_members_give_the_same_context(tmp
     first, *rest = (get_scores(json.loads(each.body)) for each in contexts)
     assert rest == [first, first]
     assert first[-1] == {"messages": [MINILM_NAME]}
+
+
+@pytest.mark.usefixtures("model")
+@pytest.mark.parametrize("frontends", ["0", pytest.param("1", marks=pytest.mark.linux("frontends run only there"))])
+def test_the_model_rests_while_prompts_are_whole_and_has_caught_up_when_it_is_needed(
+    tmp_path: Path, frontends: str
+) -> None:
+    def play(user: str, session: str, text: str, **options) -> dict:
+        body = {"role": "user", "content": text, "session": {"user_id": user}}
+        call(node, "POST", f"/sessions/{session}/messages", body)
+        prompt = call(node, "POST", f"/sessions/{session}/prompt", {"explain": True, **options})
+        call(node, "POST", f"/sessions/{session}/messages", {"role": "assistant", "content": "Noted."})
+        settle(node)
+        return prompt
+
+    def count_added(action) -> int:
+        before = len(list_vectors(node))
+        action()
+        settle(node)
+        return len(list_vectors(node)) - before
+
+    settings = AUTO | {"ENGRAM_RECALL_MODEL": "minilm", "ENGRAM_FRONTS": frontends}
+    with ServerProcess(tmp_path, find_free_port(), settings) as node:
+        wait_until(lambda: node.log.count("a frontend is serving") == int(frontends))
+        for user in ("ann", "bob", "cy"):
+            write(node, f"{user}-old", [FACT, *CHORES[:70]], user)
+            play(user, f"{user}-0", QUESTION)
+
+        assert count_added(lambda: [play("ann", "ann-0", text) for text in CHORES[70:75]]) == 0
+        assert count_added(lambda: play("bob", "bob-1", QUESTION, max_tokens=1000)) >= 2
+        assert count_added(lambda: play("bob", "bob-0", CHORES[70])) == 2
+        assert count_added(lambda: play("cy", "cy-0", CHORES[70])) == 0
+        assert count_added(lambda: call(node, "PUT", "/files/a.md?user_id=cy", FACT)) >= 3
+
+        for number in range(1, 100):
+            prompt = play("ann", f"ann-{number}", " ".join(f"On day {number}, {text}" for text in CHORES[75:83]))
+            if not any(item.get("in_whole_memory") for part in prompt["sections"] for item in part["items"]):
+                break
+        assert number > 5
+        assert get_models(prompt) == {MINILM_NAME}

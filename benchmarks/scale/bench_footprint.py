@@ -1,6 +1,6 @@
-"""How much memory does a node with two frontends and the recall model take for one user, mapped files included?
+"""How much memory does a node take after a burst of chat turns, and when it is idle again, mapped files included?
 
-    python -m benchmarks.scale.bench_footprint      five minutes; needs `make data`
+    python -m benchmarks.scale.bench_footprint      twelve minutes; needs `make data`
 
 The total is the proportional set size that its processes would have if they were alone on the machine. The kernel's
 own figure is lower whenever another program, such as this one, maps the same libraries.
@@ -8,7 +8,6 @@ own figure is lower whenever another program, such as this one, maps the same li
 
 import argparse
 import asyncio
-import itertools
 import mmap
 import sys
 import tempfile
@@ -19,15 +18,13 @@ from pathlib import Path
 import numpy as np
 
 from benchmarks.measurement.http_connection import HttpConnection
-from benchmarks.speed.bench_chat import FRONTENDS
-from benchmarks.speed.chat_load import DEFAULTS, ChatLoad, Client, read_metric, write_histories
+from benchmarks.speed.chat_load import CLIENTS, DEFAULTS, ChatLoad, Client, write_histories
 from engram.inference.pretrained.recall_model import load_recall_model
 from tests.server_process import ServerProcess, find_free_port
 from tests.soak.monitor import NodeMonitor
 
-FRONTEND_COUNT = 2
-IDLE_S = 150
-"""By then the weights are given back, and the processes for the model and for LanceDB have ended."""
+START_S = 3
+"""By then, any process that a turn starts is there."""
 
 PRESENT_FILE_PAGE = np.uint64(1 << 63 | 1 << 61)
 """Bits of an entry in /proc/PID/pagemap. Shared memory counts as a file."""
@@ -61,33 +58,29 @@ def _print_memory(title: str, server: ServerProcess) -> None:
     print(f"{title}: {sum(sizes_bytes.values()) / 1e6:.0f} MB ({parts})", flush=True)
 
 
-async def _chat(load: ChatLoad, port: int, turn_count: int) -> None:
-    while await read_metric(port, FRONTENDS) < FRONTEND_COUNT:  # noqa: ASYNC110 - another process has no event to wait for
-        await asyncio.sleep(1)
-    await asyncio.sleep(1)  # until that connection counts as closed, so that each frontend gets one of the next two
-    async with HttpConnection.connect(port) as first, HttpConnection.connect(port) as second:
-        for connection in itertools.islice(itertools.cycle((first, second)), turn_count):
-            await load.play_turn(Client(connection, connection), load.users[0])
-            await asyncio.sleep(0.5)
+async def _play_turn(load: ChatLoad, port: int) -> None:
+    async with HttpConnection.connect(port) as connection:
+        await load.play_turn(Client(connection, connection), load.users[0])
 
 
 def main(arguments: Sequence[str]) -> None:
-    """Print the memory right after a chat, and of the idle node."""
+    """Print the memory right after a burst, of the idle node, and after its next turn."""
     parser = argparse.ArgumentParser(description=(__doc__ or "").splitlines()[0])
-    parser.add_argument("--turns", type=int, default=100)
-    parser.add_argument("--idle-s", type=float, default=IDLE_S)
+    parser.add_argument("--users", type=int, default=40)
+    parser.add_argument("--burst-s", type=float, default=30)
+    parser.add_argument("--idle-s", type=float, default=600)
     options = parser.parse_args(arguments)
-    load = ChatLoad(1)
+    load = ChatLoad(max(options.users, CLIENTS))
     load_recall_model(downloads=True)  # a node that cannot get it would go on without it
-    environ = DEFAULTS | {"ENGRAM_FRONTS": str(FRONTEND_COUNT)}
-    with tempfile.TemporaryDirectory() as folder, ServerProcess(Path(folder), find_free_port(), environ) as server:
+    with tempfile.TemporaryDirectory() as folder, ServerProcess(Path(folder), find_free_port(), DEFAULTS) as server:
         asyncio.run(write_histories(load, server.port))
-        server.stop()  # frontends usually start when there is a history
-        server.start()
-        asyncio.run(_chat(load, server.port, options.turns))
-        _print_memory(f"after {options.turns} turns", server)
+        burst = asyncio.run(load.run([server.port], CLIENTS, load.play_turn, options.burst_s))
+        _print_memory(f"after a burst of {len(burst.latencies_s)} turns", server)
         time.sleep(options.idle_s)
         _print_memory("idle", server)
+        asyncio.run(_play_turn(load, server.port))
+        time.sleep(START_S)
+        _print_memory("after one more turn", server)
 
 
 if __name__ == "__main__":

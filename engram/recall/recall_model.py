@@ -35,6 +35,7 @@ from engram.recall.ranking.query_vectors import (
     QUERY_CHARS_MAX,
     RemoteEmbeddings,
 )
+from engram.recall.vector_demand import VectorDemand
 
 COVERAGE_MIN: Final = 0.75
 """A model ranks once this share of the messages outside the conversation is read. The others keep their built-in vectors."""
@@ -143,6 +144,7 @@ class RecallModels(RecallCache[_CacheKey, MessageVectors]):
         super().__init__(cache_bytes_max)
         self._reads = reads
         self.questions: Final = QuestionCache()
+        self.demand: Final = VectorDemand()
         questions = main_questions or self.questions
         self.by_name: Final = {name: RecallModel(name, reads, questions, metrics) for name in RECALL_MODELS}
 

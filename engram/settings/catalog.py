@@ -154,7 +154,7 @@ FRONTENDS = Setting[int | None](
     default_text="`auto`",
     description="The number of frontend processes, which serve HTTP beside the main process so that a node uses [more "
     "than one core](rules-operations.md#frontend-processes). `auto` starts them when several clients keep the "
-    "node busy: one per core, but at most 8, only as many as [fit into its memory](rules-operations.md#memory-and-disk), and none on a single "
+    "node busy, and ends them after some quiet minutes. It starts one per core, but at most 8, only as many as [fit into its memory](rules-operations.md#memory-and-disk), and none on a single "
     "core. Frontends need Linux.",
 )
 UMASK = Setting(

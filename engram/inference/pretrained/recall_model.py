@@ -1,4 +1,8 @@
-"""The recall models, whose vectors rank broad contexts beside the built-in ones: one for English, and one for other languages."""
+"""The recall models, whose vectors rank broad contexts beside the built-in ones: one for English, and one for other languages.
+
+onnxruntime runs both; on Python 3.15, Intel Macs and before macOS 14, numpy does, more slowly. The second model takes about twice
+the time for a text.
+"""
 
 import logging
 from collections.abc import Mapping, Sequence

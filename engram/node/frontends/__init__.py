@@ -5,7 +5,7 @@ reads `projections.db` itself, ranks, packs and responds. For a write it validat
 process to record the events. It proxies every other request to the main process's own HTTP server, so each route exists once.
 
 * In the main process, `server` accepts connections, `pool` runs the frontends, `factory` creates the pool, and `main_handlers` answers
-  their calls. `autoscale` decides when they start, unless the settings do. `metrics_aggregation` sums their metrics, and
+  their calls. `autoscale` decides when they start and end, unless the settings do. `metrics_aggregation` sums their metrics, and
   `cache_shares` divides the recall cache.
 * In a frontend, `process` is the entry point, `application` selects the requests that it serves, `authentication` checks keys, `proxy`
   forwards the other requests, and `main_client` calls the main process.

@@ -34,7 +34,7 @@ class CacheShares:
 
     def __init__(self, process_count: int, *, total_bytes: int, process_bytes_max: int) -> None:
         self._total_bytes = total_bytes
-        self._process_bytes_max = process_bytes_max
+        self.process_bytes_max = process_bytes_max
         self._search_counts: Sequence[int] = [0] * process_count
         self._weights = [0.0] * process_count
         self.sizes_bytes: Sequence[int] = [self._compute_size_bytes(1 / process_count)] * process_count
@@ -59,7 +59,7 @@ class CacheShares:
 
     def _compute_size_bytes(self, search_share: float) -> int:
         share = RESERVED_SHARE / len(self._weights) + (1 - RESERVED_SHARE) * search_share
-        return min(int(share * self._total_bytes), self._process_bytes_max)
+        return min(int(share * self._total_bytes), self.process_bytes_max)
 
 
 async def resize_caches(caches: RecallCaches, process: str, size_bytes: int) -> None:

@@ -38,6 +38,7 @@ class MainHandlers:
     def rpc_handlers(self) -> Sequence[RpcHandler]:
         """Return a handler for each RPC method that a frontend may call."""
         questions = self._services.searcher.recall_models.questions
+        demand = self._services.searcher.recall_models.demand
         handlers = [
             rpc_methods.RECORD.bind_handler(self._record_events),
             rpc_methods.WAIT_APPLIED.bind_handler(lambda wait: self._services.applied.wait_applied(*wait)),
@@ -47,6 +48,7 @@ class MainHandlers:
             rpc_methods.EMBED_QUERY.bind_handler(self._embed_query),
             rpc_methods.CLAIM_QUESTION.bind_handler(questions.claim),
             rpc_methods.HAND_OVER_QUESTION.bind_handler(lambda result: questions.hand_over(*result)),
+            rpc_methods.LOWER_REST.bind_handler(lambda report: demand.lower(*report)),
             rpc_methods.RERANK.bind_handler(self._rerank),
             rpc_methods.SAVE_INDEX.bind_handler(self._save_index),
             rpc_methods.SAVE_FILE_INDEXES.bind_handler(self._save_file_indexes),

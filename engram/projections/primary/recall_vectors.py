@@ -9,7 +9,7 @@ and its answer then ranks by its built-in vector, like a text that the model can
 
 # ruff: noqa: S608 - statements are put together from this module's own constants and the names of models; other values are bound
 
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from typing import Final, NamedTuple, get_args
 
 from engram.disk.bulk import select_by_keys
@@ -18,7 +18,7 @@ from engram.events import FILES_COLLECTION, NOTES_COLLECTION, RECALL_VECTOR_BYTE
 from engram.projections.primary.record_vectors import RecordVectors, RecordVersion
 from engram.projections.state_machine.state import ENTRY_BITS
 
-_LINE_TOKENS: Final = 8
+LINE_TOKENS: Final = 8
 """About what the date and the speaker add to a message in a context."""
 
 _IS_INDEXED: Final = "likelihood(v.session_key > 0, 1.0)"
@@ -71,6 +71,12 @@ SELECT message_count - (SELECT count(*) FROM messages m WHERE m.session_key = s.
 FROM wanted CROSS JOIN sessions s USING (session_key)
 """
 """Counted from the end, where there are few."""
+_IS_AT_REST: Final = f"""
+SELECT total(token_count + {LINE_TOKENS} * message_count) <= ?3 AND NOT total(EXISTS (
+  SELECT 1 FROM records r INDEXED BY records_by_collection
+  WHERE r.session_key = s.session_key AND collection IN ('{FILES_COLLECTION}', '{NOTES_COLLECTION}') AND collection <> ''
+)) FROM sessions s WHERE tenant = ?1 AND user_hash = ?2
+"""
 _OWNERS: Final = """
 WITH wanted (tenant, session_id) AS (VALUES (?,?))
 SELECT session_key, tenant, CASE WHEN user_hash NOTNULL THEN 'user_hash' WHEN agent_hash NOTNULL THEN 'agent_hash' ELSE 'session_key' END,
@@ -178,9 +184,18 @@ def find_large_owners(
         query = f"SELECT session_key, message_count, max(token_count, text_bytes / 4) FROM sessions WHERE tenant = ? AND {owner.column} = ?"
         query += "" if owner.column == "user_hash" else " AND +user_hash IS NULL"
         rows = connection.execute(query, (owner.tenant, owner.value)).fetchall()
-        if sum(tokens + _LINE_TOKENS * count for _, count, tokens in rows) > tokens_min:
+        if sum(tokens + LINE_TOKENS * count for _, count, tokens in rows) > tokens_min:
             large[owner] = {key: count for key, count, _ in sorted(rows)}
     return large
+
+
+def find_owners_at_rest(connection: Connection, rest_tokens: Mapping[Owner, int]) -> set[Owner]:
+    """Return those users whose lines have no more tokens than their limit, and who have no file or note."""
+    return {
+        owner
+        for owner, tokens in rest_tokens.items()
+        if connection.execute(_IS_AT_REST, (owner.tenant, owner.value, tokens)).fetchone()[0]
+    }
 
 
 def count_pending(connection: Connection, model: RecallModelName, session_keys: Collection[int]) -> dict[int, int]:

@@ -186,6 +186,8 @@ class ContextInputs(NamedTuple):
     """The log index that the context is of, if the recall model may rank it; else 0."""
     matches_only: bool = False
     """As in `SearchRequest`."""
+    rest_tokens: int = 0
+    """As in `SearchRequest`."""
     mask_codes: bool = False
     """`ENGRAM_MASK_CODES`."""
     whole: WholeMemories = WholeMemories()

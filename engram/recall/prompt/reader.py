@@ -8,6 +8,7 @@ from msgspec.structs import replace
 
 from engram.chat_formats.decoding import decode_once
 from engram.projections.primary.rows import MessageRow, SessionRow
+from engram.projections.primary.speaker_role import speaker_role
 from engram.projections.primary.turns import CallFinder
 from engram.recall.context.conversation_reader import LOOK_BACK_MESSAGES
 from engram.recall.context.inputs import ContextInputs, ContextSources
@@ -47,6 +48,9 @@ T = TypeVar("T")
 
 STEPS_PER_MESSAGE: Final = 2
 """Laying out so many steps takes as long as packing a message."""
+
+CATCH_UP_TOKENS: Final = 500
+"""The recall model begins to read a memory so long before that stops fitting: a long exchange, or half a dozen short ones."""
 
 
 class PromptDraft(NamedTuple):
@@ -191,7 +195,7 @@ class _PromptReader(NamedTuple):
             else:
                 beginnings = await self.memory.list_beginnings(inputs, stock, builder)
         beginning, displaced_tokens = _choose_beginning(beginnings, room)
-        memory = await self.memory.recall(inputs, beginning)
+        memory = await self.memory.recall(inputs, beginning, self._measure_rest(stock, room, beginning))
         return memory, await self._run(partial(packer.pack, room, memory.packer, displaced_tokens))
 
     async def pack_run(self, stock: Stock, reservation: Reservation) -> tuple[RecalledMemory, PackedPrompt]:
@@ -204,6 +208,15 @@ class _PromptReader(NamedTuple):
         inputs = self._build_inputs([*requests, *latest])
         memory = await self.memory.recall(inputs, Beginning())
         return memory, await self._compact(run, stock, self._open_packer(inputs, reservation), memory.packer, -1)
+
+    def _measure_rest(self, stock: Stock, room: TurnRoom, beginning: Beginning) -> int:
+        """Return up to which size the user's memory, with this chat, will need no ranking; 0 if it does now, or can at any step."""
+        is_whole = not stock.messages or (beginning.own is not None and not beginning.own.is_incomplete)
+        has_tools = any(speaker_role(message) == "tool" for message in self.chat.messages)  # a result can displace it
+        if not is_whole or has_tools or stock.files or self.prompt.window_count:
+            return 0
+        tokens = min(room.whole_tokens + sum(self.chat.tokens_from[:1]) - stock.lists, self.request.whole_memory_tokens)
+        return max(tokens - CATCH_UP_TOKENS, 0)
 
     def _find_start_beside_shared(self, stock: Stock, reservation: Reservation) -> int:
         """Return where to cut a chat that leaves shared memories too little: where it would soon be cut anyway."""

@@ -1,7 +1,7 @@
 """Which sessions have texts that wait for a recall model. It is found again from the read models after each start or election."""
 
 import asyncio
-from collections.abc import Collection, Mapping
+from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass
 from functools import partial
 from typing import Final, TypeVar
@@ -10,6 +10,7 @@ from engram.events import RecallModelName
 from engram.projections.primary import recall_vectors
 from engram.projections.primary.recall_vectors import Owner
 from engram.projections.primary.store import PrimaryStore
+from engram.recall.vector_demand import OWNER_TOKENS_MIN, VectorDemand
 from engram.util.lru import LRU
 from engram.workers.embedding.owner_language import needs_multilingual_model
 
@@ -20,9 +21,6 @@ SMALL_QUERY_SESSIONS_MAX: Final = 16
 """A query about so few sessions takes less time than handing it to a thread."""
 
 OWNERS_MAX: Final = 10_000
-
-OWNER_TOKENS_MIN: Final = 2_000
-"""A smaller memory needs no model: even where it is ranked, the guesses have room for all of it."""
 
 REVIEW_GROWTH: Final = 1 / 8
 REVIEW_TEXTS_MAX: Final = 256
@@ -78,10 +76,21 @@ class _ModelChoice:
 
 
 class RecallBacklog:
-    """Only owners with more than a broad context can show are in it, each with one model."""
+    """Only owners with more than a broad context can show are in it, each with one model.
 
-    def __init__(self, store: PrimaryStore) -> None:
-        self._store = store
+    Users whose prompts rank nothing are left out, once their model `is_loaded`: a download must not wait until it is needed.
+    """
+
+    def __init__(
+        self,
+        store: PrimaryStore,
+        demand: VectorDemand | None = None,
+        is_loaded: Callable[[RecallModelName], bool] = lambda _: True,
+    ) -> None:
+        self._store, self._demand, self._is_loaded = store, demand or VectorDemand(), is_loaded
+        self._demand.listener = lambda owner, _: self._reported.add(owner)
+        self._reported: set[Owner] = set()
+        """Those whose demand has changed."""
         self._lock = asyncio.Lock()
         self._queues: dict[RecallModelName, _TurnQueue] = {}
         """Of the models that are available."""
@@ -111,6 +120,7 @@ class RecallBacklog:
     def _restart(self, models: Collection[RecallModelName]) -> None:
         self._queues = {model: _TurnQueue() for model in models}
         self._changed.clear()
+        self._reported.clear()
         self._scanned_key = 0
         self._choices.clear()
 
@@ -128,7 +138,8 @@ class RecallBacklog:
                 rows = await self._store.run_query(query)
                 self._changed.update(row[1:] for row in rows)
                 self._scanned_key = rows[-1][0] if len(rows) == PAGE_SESSIONS else None
-            if names := [self._changed.pop() for _ in range(min(len(self._changed), PAGE_SESSIONS))]:
+            names = [self._changed.pop() for _ in range(min(len(self._changed), PAGE_SESSIONS))]
+            if names or self._reported:
                 await self._count_changed(names)
             if not models:
                 return 0
@@ -148,15 +159,33 @@ class RecallBacklog:
     async def _count_changed(self, names: list[tuple[str, str]]) -> None:
         is_small = len(names) <= SMALL_QUERY_SESSIONS_MAX
         owners = await self._store.run_query(partial(recall_vectors.find_owners, names=names), is_small=is_small)
+        reported = await self._end_rests(set(owners.values()))
         choices = {owner: choice for owner in owners.values() if (choice := self._choices.get(owner))}
         for model in self._queues:
             with_model = {owner for owner, choice in choices.items() if choice.model == model}
             await self._count(model, {key: owner for key, owner in owners.items() if owner in with_model})
         settled = {owner for owner, choice in choices.items() if choice.texts_until_review >= 0}
-        if due := set(owners.values()) - settled:
+        if due := {*owners.values(), *reported} - settled:
             query = partial(recall_vectors.find_large_owners, owners=due, tokens_min=OWNER_TOKENS_MIN)
             for owner, message_counts in (await self._store.run_query(query, is_small=is_small)).items():
                 await self._assign_model(owner, message_counts)
+
+    async def _end_rests(self, changed: set[Owner]) -> set[Owner]:
+        """End the rest of users who have outgrown it; return the owners whose sessions must all be counted anew."""
+        limits = {
+            owner: tokens for owner in changed | self._reported if (tokens := self._demand.get_rest_tokens(owner))
+        }
+        if limits:
+            query = partial(recall_vectors.find_owners_at_rest, rest_tokens=limits)
+            at_rest = await self._store.run_query(query, is_small=len(limits) <= SMALL_QUERY_SESSIONS_MAX)
+            for owner in limits.keys() - at_rest:
+                self._demand.lower(owner, 0)
+        reported, self._reported = self._reported, set()
+        for owner in reported:
+            self._choices.drop(owner)
+            for queue in self._queues.values():
+                queue.remove(owner)
+        return reported
 
     async def _choose_model(self, message_counts: Mapping[int, int]) -> RecallModelName:
         is_available = "multilingual" in self._queues
@@ -179,6 +208,10 @@ class RecallBacklog:
         self._choices.put(owner, _ModelChoice(model, texts_until_review))
 
     async def _count(self, model: RecallModelName, owners: Mapping[int, Owner]) -> None:
+        if self._is_loaded(model):
+            for owner in {owner for owner in owners.values() if self._demand.get_rest_tokens(owner)}:
+                self._queues[model].remove(owner)
+                owners = {key: each for key, each in owners.items() if each != owner}
         if not owners:
             return
         query = partial(recall_vectors.count_pending, model=model, session_keys=owners)

@@ -90,6 +90,7 @@ class RecallVectorWorker:
     """`setting`: None follows the vectors that the memory has. `may_record`: this node may record events of a level now.
 
     `keep_free_bytes`: what a download must leave free on the disk, so that a model never costs a write.
+    `may_rest`: this node sees all reads, so it can put off the vectors that none needs (`recall/vector_demand.py`).
     """
 
     def __init__(
@@ -102,11 +103,14 @@ class RecallVectorWorker:
         setting: RecallModelName | None,
         may_record: Callable[[int], bool],
         keep_free_bytes: int,
+        may_rest: bool = False,
     ) -> None:
         self._store, self._recorder, self._models, self._process = store, recorder, models, process
         self._setting, self._may_record = setting, may_record
         self._keep_free_bytes = keep_free_bytes
-        self._backlog = RecallBacklog(store)
+        self._backlog = RecallBacklog(
+            store, models.demand if may_rest else None, lambda name: models.by_name[name].is_loaded
+        )
         self._has_advised = False
         self.statuses = dict.fromkeys(RECALL_MODELS, ModelStatus(is_done=True))
 

@@ -16,6 +16,7 @@ import pytest
 
 from engram.disk.database import Database
 from engram.observability.metrics import Metrics
+from engram.projections.feeds import client
 from engram.projections.feeds.client import FeedsClient
 from engram.projections.feeds.rpc_methods import FeedsConfig
 from engram.projections.lance.rows import SearchScope
@@ -219,12 +220,31 @@ async def test_process_reads_the_replaced_file_and_refills_for_another_model(tmp
         assert rows == 3 + 3, "each was written twice"
 
 
-async def check_write_resumes(node: FeedsHarness) -> None:
+async def write_one(node: FeedsHarness) -> None:
     await node.store.apply([node.log.append(appended("m9"), embedded("m9"))])
-    while (status := node.feeds.status()).cursor != 5:
+
+
+async def check_only_many_writes_resume(node: FeedsHarness) -> None:
+    await write_one(node)
+    await pause(3 * client.IDLE_POLL_S)
+    assert (len(node.plans), node.feeds.status().lag_rows) == (1, 1)
+    ids = [f"n{number}" for number in range(client.RESUME_ENTRIES - 1)]
+    await node.store.apply([node.log.append(appended(each), embedded(each)) for each in ids])
+    while (status := node.feeds.status()).cursor != node.store.applied_index:
         assert status.ready, "readiness does not flicker"
         await pause(POLL_S)
-    await until(lambda: node.feeds.digests.log_index == 5)
+
+
+async def check_one_write_resumes_after_a_while(node: FeedsHarness) -> None:
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(client, "RESUME_DELAY_S", 1.0)
+        await write_one(node)
+        await until(lambda: node.feeds.status().cursor == 5)
+
+
+async def check_request_for_digests_resumes(node: FeedsHarness) -> None:
+    await write_one(node)
+    await until(lambda: node.feeds.request_digests().log_index == 5)
 
 
 async def check_erasure_resumes(node: FeedsHarness) -> None:
@@ -257,7 +277,8 @@ async def check_other_space_resumes(node: FeedsHarness) -> None:
 async def check_failed_start_is_repeated(node: FeedsHarness) -> None:
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(sys, "executable", str(node.folder / "removed"))
-        await node.store.apply([node.log.append(appended("m9"), embedded("m9"))])
+        await write_one(node)
+        node.feeds.request_digests()
         await until(lambda: not node.feeds.status().ready)
     await until(lambda: node.feeds.status().cursor == 5)
 
@@ -266,14 +287,17 @@ async def check_failed_start_is_repeated(node: FeedsHarness) -> None:
 @pytest.mark.long
 @pytest.mark.timeout(400)
 async def test_an_idle_process_ends_and_each_kind_of_work_starts_it_again(
-    tmp_path: Path, caplog: pytest.LogCaptureFixture
+    tmp_path: Path, caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    monkeypatch.setattr(client, "SEARCHED_IDLE_S", 5.0)
     checks = [
-        check_write_resumes, check_erasure_resumes, check_verification_resumes, check_search_resumes,
+        check_only_many_writes_resume, check_one_write_resumes_after_a_while, check_request_for_digests_resumes,
+        check_erasure_resumes, check_verification_resumes, check_search_resumes,
         check_refill_resumes, check_other_space_resumes, check_failed_start_is_repeated,
     ]  # fmt: skip
     async with AsyncExitStack() as stack:  # they wait together, as each takes a minute and a half to become idle
         nodes = [await stack.enter_async_context(running_feeds(tmp_path / check.__name__)) for check in checks]
+        await nodes[0].feeds.search_nearest(np.ones(4, np.float32), SearchScope("default"), 9)  # it ends all the same
         while await asyncio.to_thread(nodes[0].pid) is not None:
             await pause(1.0)
         assert [(node.feeds.status().ready, len(node.plans)) for node in nodes] == [(True, 1)] * len(checks)

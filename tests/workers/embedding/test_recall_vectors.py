@@ -9,9 +9,10 @@ from msgspec.structs import replace
 from engram.events import MULTILINGUAL_LEVEL, RECALL_VECTOR_BYTES, RecallVectorsAdded
 from engram.observability.metrics import Metrics
 from engram.recall.recall_model import RecallModels
+from engram.recall.vector_demand import OWNER_TOKENS_MIN, VectorDemand
 from engram.workers.embedding.message_chunks import choose_chunks
 from engram.workers.embedding.owner_language import is_foreign_prose
-from engram.workers.embedding.recall_backlog import OWNER_TOKENS_MIN, RecallBacklog
+from engram.workers.embedding.recall_backlog import RecallBacklog
 from engram.workers.embedding.recall_rpc_methods import EmbeddedBatch
 from engram.workers.embedding.recall_vectors import RecallVectorWorker, compute_pause_s
 from tests.projections.histories import MemoryLog, appended, created, open_store, session_deleted
@@ -91,6 +92,47 @@ async def test_a_new_message_costs_the_backlog_no_more_for_an_owner_of_many_chat
         await store.close()
 
     assert 0 < steps[1] < 2 * steps[0]
+
+
+class TestAUserWhosePromptsRankNothing:
+    @pytest.fixture
+    async def resting(self, store):
+        self.log, self.demand, self.loaded = MemoryLog(), VectorDemand(), {"minilm"}
+        self.backlog = RecallBacklog(store, self.demand, self.loaded.__contains__)
+        self.chats = [add_chat(self.log, "default", "ann") for _ in range(2)]
+        await store.apply(self.log.committed)
+        assert await self.backlog.refresh(MODELS) == 2
+        self.rows = [await store.session(str(key), "default") for key in self.chats]
+        self.size = sum(row.token_count for row in self.rows)
+        self.demand.report_read(self.rows, self.size + 100)
+
+    async def write(self, store, text):
+        await store.apply([self.log.append(appended(text[:9], text, session_id=str(self.chats[1])))])
+        return await self.backlog.refresh(MODELS)
+
+    @pytest.mark.usefixtures("resting")
+    async def test_waits_until_the_memory_nearly_stops_fitting_and_then_in_all_chats(self, store):
+        assert [await self.write(store, "short"), await self.write(store, "x" * 100)] == [0, 4]
+
+    @pytest.mark.usefixtures("resting")
+    async def test_gets_vectors_for_good_once_any_read_ranks(self):
+        self.demand.report_read(self.rows, 0)
+        self.demand.report_read(self.rows, self.size + 100)
+
+        assert await self.backlog.refresh(MODELS) == 2
+
+    @pytest.mark.usefixtures("resting")
+    async def test_does_not_put_off_a_download(self):
+        self.loaded.clear()
+
+        assert await self.backlog.refresh(MODELS) == 2
+
+    @pytest.mark.usefixtures("resting")
+    async def test_does_not_hold_back_another_user(self, store):
+        bob = add_chat(self.log, "default", "bob")
+        await store.apply(self.log.committed[-1:])
+
+        assert (await self.backlog.refresh(MODELS), self.backlog.take_turn("minilm")[0]) == (1, bob)
 
 
 async def say(store, log: MemoryLog, text: str, count: int, *, read_by: str | None = None) -> None:

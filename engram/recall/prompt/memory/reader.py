@@ -102,9 +102,10 @@ class MemoryReader(NamedTuple):
                 break
         return None
 
-    async def recall(self, inputs: ContextInputs, beginning: Beginning) -> RecalledMemory:
-        """Recall for the question, and for what it follows up on."""
-        own = await self._recall_part(inputs, beginning.own, ())
+    async def recall(self, inputs: ContextInputs, beginning: Beginning, rest_tokens: int = 0) -> RecalledMemory:
+        """Recall for the question, and for what it follows up on. With `rest_tokens`, the user's own memory needs no ranking."""
+        own_inputs = inputs._replace(recall_horizon=0, rest_tokens=rest_tokens) if rest_tokens else inputs
+        own = await self._recall_part(own_inputs, beginning.own, ())
         shared = None
         if self.shared:
             shared = await self._recall_part(
