@@ -320,6 +320,12 @@ def try_read_database(path: Path, function: Callable[[Connection], Result]) -> R
         return None
 
 
+def overwrite_from_file(connection: Connection, path: Path) -> None:
+    """Replace the connection's database by the one at `path`, which has the same page size, in one transaction."""
+    with closing(sqlite3.connect(f"{path.absolute().as_uri()}?mode=ro", uri=True)) as source:
+        source.backup(connection)
+
+
 def read_file_format(connection: Connection) -> FileFormat:
     """Return the application id and the layout version from the file's header."""
     (application_id,) = connection.execute("PRAGMA application_id").fetchone()

@@ -449,6 +449,8 @@ def _load_stored_state(
     needs = collect_needs(entries)
     for marker in (event for entry in entries for event in entry.events if is_marker(event)):
         needs[marker.tenant, marker.session_id].require_item(RECORD, "message_id", marker.message_id or "")
+    for vectors in (event for entry in entries for event in entry.events if isinstance(event, MessageEmbedded)):
+        needs[vectors.tenant, vectors.session_id].outlined_ids.add(vectors.message_id)
     with snapshot(connection):
         batch = load_batch_state(connection, needs)
         slots = [

@@ -38,8 +38,9 @@ from engram.limits import CLOCK_AHEAD_MS_MAX, check_session_id
 from engram.projections.primary.rows import EmbeddingSpace
 from engram.projections.state_machine import summaries
 from engram.projections.state_machine.fold import RULES
+from engram.projections.state_machine.messages import get_content, outline_message
 from engram.projections.state_machine.records import RECORD
-from engram.projections.state_machine.state import EMBEDDING_DONE, Outcome, SessionState, TombstoneSubject
+from engram.projections.state_machine.state import EMBEDDING_DONE, MessageState, Outcome, SessionState, TombstoneSubject
 from engram.projections.state_machine.users import (
     belongs_to_forgotten_user,
     hash_tombstone_subject,
@@ -193,14 +194,23 @@ def _plan_embedding(
     existing = None if session is None else session.messages.get(event.message_id)
     if existing is not None and existing.embedding == EMBEDDING_DONE and existing.model == space.model:
         return ImportStatus.ALREADY_PRESENT, event
-    text = existing.text if existing is not None else None if incoming is None else incoming.text
+    characters = _count_embedded_characters(existing, incoming)
     is_forgotten = session is not None and event.message_id in session.tombstones
-    if text is None or is_forgotten or (incoming is not None and incoming.text != text):
+    if characters is None or is_forgotten:
         return ImportStatus.INAPPLICABLE, event
-    if (event.model, event.dimension) != space or not _are_valid_vectors(event, text):
+    if (event.model, event.dimension) != space or not _are_valid_vectors(event, characters):
         return ImportStatus.INAPPLICABLE, event
     source_index = 0 if existing is None else existing.log_index
     return ImportStatus.NEW, msgspec.structs.replace(event, source_index=source_index)
+
+
+def _count_embedded_characters(existing: MessageState | None, incoming: MessageAppended | None) -> int | None:
+    """Return the length of the text that vectors are for; None if there is none, or the one here is not the imported one."""
+    if incoming is None:
+        return None if existing is None else outline_message(existing).characters
+    if existing is not None and get_content(existing).text != incoming.text:
+        return None
+    return len(incoming.text)
 
 
 def _strip_source_references(session: SessionState | None, event: RecordPut | RecordDeleted | SessionDeleted) -> Event:
@@ -231,9 +241,9 @@ def _plan_summary(
     return ImportStatus.NEW, msgspec.structs.replace(event, source_index=newest.log_index)
 
 
-def _are_valid_vectors(event: MessageEmbedded, text: str) -> bool:
-    """Return whether these can be vectors of `text`: their chunks are within it, and the vectors have length 1 or 0."""
-    if not event.chunks or any(chunk.end > len(text) for chunk in event.chunks):
+def _are_valid_vectors(event: MessageEmbedded, characters: int) -> bool:
+    """Return whether these can be vectors of a text of that length: their chunks are within it, and the vectors have length 1 or 0."""
+    if not event.chunks or any(chunk.end > characters for chunk in event.chunks):
         return False
     rows = np.frombuffer(b"".join(chunk.vector for chunk in event.chunks), "<f2").astype(np.float32)
     norms = np.linalg.norm(rows.reshape(len(event.chunks), event.dimension), axis=1)

@@ -3,9 +3,11 @@
 from array import array
 from bisect import bisect_right
 from collections.abc import Sequence
+from contextlib import aclosing
 from functools import partial
 from typing import Protocol
 
+from engram.disk import batches
 from engram.projections.entries import LogEntry, ReadableLog, read_entries_at
 from engram.projections.primary.store import PrimaryStore
 from engram.projections.primary.users import user_entry_indexes
@@ -43,9 +45,16 @@ class UserFilteredLog:
         return self._log.rewrite_count
 
     async def read(self, after: int, limit: int) -> Sequence[LogEntry]:
-        """Return the user's first entries after the index `after`, `limit` of them at most."""
+        """Return the user's first entries after the index `after`, `limit` of them and one batch at most."""
         position = bisect_right(self._indexes, after)
         if position == len(self._indexes):
             self._indexes, position = await self._store.run_query(partial(self._find_indexes, after=after)), 0
-        indexes = self._indexes[position : position + limit]
-        return [entry async for entry in read_entries_at(self._log, indexes)]
+        entries: list[LogEntry] = []
+        size_bytes = 0
+        async with aclosing(read_entries_at(self._log, self._indexes[position : position + limit])) as candidates:
+            async for entry in candidates:
+                entries.append(entry)
+                size_bytes += len(entry.data)
+                if batches.is_full(size_bytes):
+                    break
+        return entries

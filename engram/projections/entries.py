@@ -1,6 +1,6 @@
 """Reading the entries of a log and the events in them: the log of a running node, of a stopped one, or an erased copy."""
 
-from collections.abc import AsyncIterator, Awaitable, Sequence
+from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Sequence
 from typing import Final, Protocol, TypeVar
 
 from engram.errors import CorruptionError
@@ -82,7 +82,7 @@ async def read_in_batches(read: ReadEntries[Entry_co], after: int) -> AsyncItera
         after = batch[-1].index
 
 
-async def read_entries_at(log: ReadableLog, indexes: Sequence[int]) -> AsyncIterator[LogEntry]:
+async def read_entries_at(log: ReadableLog, indexes: Sequence[int]) -> AsyncGenerator[LogEntry]:
     """Yield the entries at the ascending indexes `indexes`; those that the log has not kept are left out."""
     start = 0
     while start < len(indexes):

@@ -14,6 +14,7 @@ import logging
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
 from typing import Protocol, Self
 
+from engram.disk import batches
 from engram.events import decode
 from engram.projections.entries import LogEntry, ReadableLog
 from engram.projections.lance.feed import LongTermStore
@@ -35,8 +36,7 @@ BATCH_ERASURES: int = 256
 """Erasures taken at a time: they share one rewriting of the log, which costs a flush."""
 
 ENTRIES_MAX: int = 4_096
-REWRITE_BYTES_MAX: int = 32 * 1024 * 1024
-"""Entries rewritten at a time, and the size of what remains of them."""
+"""Entries rewritten at a time, unless what remains of them fills a batch."""
 
 _ErasuresByEntry = dict[int, dict[Erasure, bool]]
 """By log index: the erasures that concern an entry, in order, each with whether the entry had an effect on its session."""
@@ -171,7 +171,7 @@ class Eraser:
             if (payload := await self._redact_entry(log_index, erasures_by_entry[log_index])) is not None:
                 payloads[log_index] = payload
                 size_bytes += len(payload)
-            if size_bytes >= REWRITE_BYTES_MAX:
+            if batches.is_full(size_bytes):
                 await self._log.rewrite(payloads)
                 payloads, size_bytes = {}, 0
         # Also without changes: a crash may have come before the log dropped its old copies.

@@ -11,10 +11,11 @@ from typing import Final, Never
 
 import msgspec
 
+from engram.disk import batches
 from engram.events import RecordPut, decode, encode
 from engram.observability.metrics import Metrics
 from engram.projections.entries import read_entries_at
-from engram.projections.eraser import REWRITE_BYTES_MAX, RewritableLog, wait_until_rewritable
+from engram.projections.eraser import RewritableLog, wait_until_rewritable
 from engram.projections.primary import old_versions, recall_vectors
 from engram.projections.primary.record_vectors import RecordVersion
 from engram.projections.primary.store import PrimaryStore
@@ -82,7 +83,7 @@ class VersionExpiryWorker:
             if entry.data:
                 payload = payloads[entry.index] = _strip_values(entry.data, names_by_index[entry.index])
                 self._metrics.count_history_reduction(1, max(0, len(entry.data) - len(payload)))
-            if sum(map(len, payloads.values())) >= REWRITE_BYTES_MAX:
+            if batches.is_full(sum(map(len, payloads.values()))):
                 await log.rewrite(payloads)
                 payloads = {}
         if payloads:

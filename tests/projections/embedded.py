@@ -6,6 +6,7 @@ from pathlib import Path
 
 import numpy as np
 
+from engram.disk.batches import Batch
 from engram.projections.lance.rows import SearchScope
 from engram.projections.lance.store import LanceStore
 from engram.projections.primary.rows import EmbeddedRow
@@ -77,12 +78,13 @@ class Rows(PrimaryStore):
     def applied_index(self) -> int:
         return max((row.log_index for row in self.rows), default=0)
 
-    async def chunks_embedded_after(self, cursor: int, limit: int) -> list[EmbeddedRow]:
+    async def chunks_embedded_after(self, cursor: int, limit: int) -> Batch[EmbeddedRow]:
         self.before_read()
         self.read.set()
         await asyncio.sleep(0)
         fresh = [row for row in self.rows if row.log_index > cursor]
-        return [row for row in fresh if row.log_index <= fresh[min(limit, len(fresh)) - 1].log_index]
+        rows = [row for row in fresh if row.log_index <= fresh[min(limit, len(fresh)) - 1].log_index]
+        return Batch(rows, is_full=len(rows) >= limit)
 
 
 def store_at(folder: Path, *, model: str = MODEL, dimension: int = DIMENSION) -> LanceStore:

@@ -10,6 +10,7 @@ from pathlib import Path
 
 import pytest
 
+from engram.disk import batches
 from engram.disk.database import Connection, get_wal_path
 from engram.disk.files import file_size_bytes
 from engram.errors import StorageError
@@ -22,7 +23,6 @@ from engram.events import (
     WorkAbandoned,
     decode,
 )
-from engram.projections import eraser as eraser_module
 from engram.projections.eraser import ENTRIES_MAX, Eraser
 from engram.projections.lance.feed import LanceFeed
 from engram.projections.maintenance.integrity_check import check_file
@@ -229,7 +229,7 @@ async def test_a_very_long_session_is_erased_in_pieces(store: PrimaryStore) -> N
 async def test_large_entries_are_rewritten_in_pieces_and_once_each(
     store: PrimaryStore, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(eraser_module, "REWRITE_BYTES_MAX", 1)
+    monkeypatch.setattr(batches, "BYTES_MAX", 1)
     entries = [[appended(f"{letter}{number}") for letter in "abc"] for number in range(3)]
 
     log = await erased(store, [*entries, *(deleted(f"{letter}{number}") for letter in "ab" for number in range(3))])

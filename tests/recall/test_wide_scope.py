@@ -14,6 +14,7 @@ from engram.api.app import build_application
 from engram.api.memory import reads
 from engram.api.server import HttpServer
 from engram.commands import MessageDraft, MessageVectors, RecordDraft, append_messages, create_session, put_records
+from engram.disk.batches import Batch
 from engram.events import NOTES_COLLECTION, Chunk, encode
 from engram.observability.metrics import Metrics
 from engram.projections.lance.feed import FeedOptions, LanceFeed
@@ -197,8 +198,8 @@ async def test_a_prompt_recalls_from_the_oldest_of_many_chats(service: Service, 
 
 
 async def test_what_lancedb_lacks_is_searched_too(service: Service, monkeypatch: pytest.MonkeyPatch) -> None:
-    async def read_nothing(*_: int) -> list[object]:
-        return []
+    async def read_nothing(*_: int) -> Batch[object]:
+        return Batch()
 
     monkeypatch.setattr(service.node.store, "chunks_embedded_after", read_nothing)
     await service.say("a3", "ZX-48213 came after all, by cattle boat")
@@ -341,8 +342,8 @@ async def test_fewer_hits_than_asked_for_are_degraded_if_the_scope_has_more(serv
 async def test_a_search_is_degraded_while_lancedb_is_far_behind(
     service: Service, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    async def read_nothing(*_: int) -> list[object]:
-        return []
+    async def read_nothing(*_: int) -> Batch[object]:
+        return Batch()
 
     monkeypatch.setattr(service.node.store, "chunks_embedded_after", read_nothing)
     for number in range(SESSIONS):
@@ -419,8 +420,8 @@ async def test_a_key_finds_only_the_lines_that_it_may_read(described: Service) -
 
 
 async def test_a_line_that_lancedb_lacks_is_found_too(described: Service, monkeypatch: pytest.MonkeyPatch) -> None:
-    async def write_nothing(*_: object) -> int:
-        return 0
+    async def write_nothing(*_: object) -> Batch[object]:
+        return Batch()
 
     monkeypatch.setattr(LineFeed, "write_batch", write_nothing)
     await described.client.request("PUT", "/users/without-chats/core-memory", json={"fact": "Keeps owls"})

@@ -8,6 +8,7 @@ from engram.cli.files import read_file_chunks
 from engram.cli.import_online import ImportPolicy, format_not_taken_over, import_into_node
 from engram.cli.offline import check_data_dir_empty, prepare_data_dir
 from engram.cli.progress import ProgressReporter
+from engram.disk import batches
 from engram.errors import ConfigError, CorruptionError, InvalidError
 from engram.import_export.import_offline import OfflineImporter
 from engram.log.consensus.types import Entry
@@ -18,8 +19,7 @@ from engram.util.clock import SystemClock
 from engram.util.wording import format_count
 
 BATCH_ROWS = 512
-BATCH_BYTES = 4 * 1024 * 1024
-"""Rows written at a time: one flush for them all, and a few MiB of memory."""
+"""Rows written at a time, with one flush for them all."""
 
 
 RUNNING_NODE_HINT = ", or start the node that has the data and name it with --url http://HOST:PORT"
@@ -69,7 +69,7 @@ async def _batch_entries(
         async for part in parts:
             batch += part
             size_bytes += sum(len(entry.data) for entry in part)
-            if len(batch) >= BATCH_ROWS or size_bytes >= BATCH_BYTES:
+            if len(batch) >= BATCH_ROWS or batches.is_full(size_bytes):
                 yield batch
                 batch, size_bytes = [], 0
     if batch:

@@ -73,7 +73,7 @@ async def rebuild_lancedb(config: Config, log: SqliteLog, store: PrimaryStore, p
         with progress.step("writing facts, statements and notes to LanceDB", counts.facts + counts.records) as advance:
             await lines.clear()
             while written := await lines.write_batch():
-                advance(written)
+                advance(len(written))
         with progress.step("writing documents to LanceDB", counts.records) as advance:
             documents = await document_feed.rebuild(
                 lance, store, advance, clock=SystemClock(), describe=build_search_fields

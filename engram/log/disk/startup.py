@@ -13,6 +13,7 @@ from msgspec.structs import replace
 
 from engram.disk import files as disk
 from engram.disk.database import Connection, Database, count_recovered_frames, get_wal_path, try_read_database
+from engram.disk.vacuum import read_file_bytes
 from engram.errors import ConfigError, CorruptionError
 from engram.log.consensus.types import ConfState
 from engram.log.disk import rows, snapshot_staging
@@ -153,7 +154,7 @@ def load_for_writing(
 
 def _check_file(connection: Connection, state: LogState, full_check_bytes_max: int) -> int:
     """Check a small file completely, and a large one above its base; return the index up to which entries were not checked."""
-    if rows.read_file_bytes(connection) <= full_check_bytes_max:
+    if read_file_bytes(connection) <= full_check_bytes_max:
         unchecked_up_to, problems = 0, rows.iter_problems(connection, state)
     else:
         unchecked_up_to, problems = (

@@ -259,7 +259,10 @@ class PastReads(SessionReads):
         indexes = sorted({index for message in unresolved for index in message.entry_indexes})
         events_by_index: dict[int, Sequence[Event]] = {}
         async for entry in read_entries_at(self.log, indexes):
-            events_by_index[entry.index] = decode_entry(entry).events
+            events = decode_entry(entry).events  # the texts of all these entries might not fit in memory
+            events_by_index[entry.index] = [
+                event for event in events if isinstance(event, MessageEmbedded | WorkAbandoned)
+            ]
         return {message.ordinal: _replay_embedding_events(message, events_by_index) for message in unresolved}
 
 

@@ -30,7 +30,7 @@ TIME_SHARE_MAX: Final = 0.05
 """The largest share of time spent on documents: with many of them, polls are less frequent."""
 
 BATCH_ROWS: Final = 512
-"""Documents of one write: each may have 256 KiB."""
+"""Documents of one write, if they are short."""
 
 ADDS_MAX: Final = 50
 """Files are merged after so many writes: a search opens them all."""
@@ -103,7 +103,7 @@ class DocumentFeed:
         applied_index = self._source.applied_index
         rows = await read_changed_documents(self._source, self._after, BATCH_ROWS)
         stable = _stable_prefix(rows, self._clock.now_ms())
-        self.is_behind = len(stable) >= BATCH_ROWS
+        self.is_behind = rows.is_full and len(stable) == len(rows)
         if stable:
             await self._add(stable, stable[-1].record.log_index)
             self._after = self._table.cursor

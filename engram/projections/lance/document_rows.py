@@ -6,6 +6,7 @@ from typing import Any, Final, NamedTuple
 
 import numpy as np
 
+from engram.disk.batches import Batch
 from engram.projections.lance.rows import STORE_ID_KEY, UNCOMPRESSED, LanceErasure, in_list_filter, quote_sql_string
 from engram.projections.primary.reads import PrimaryReads
 from engram.projections.primary.record_queries import documents_changed_after
@@ -59,7 +60,7 @@ class StoredDocument(NamedTuple):
         return self.tenant, self.session_id, self.record
 
 
-async def read_changed_documents(source: PrimaryReads, cursor: int, limit: int) -> list[DocumentRow]:
+async def read_changed_documents(source: PrimaryReads, cursor: int, limit: int) -> Batch[DocumentRow]:
     """Return documents of the primary store that changed after a log index, in log order; an entry is never cut."""
     return await source.run_query(partial(documents_changed_after, cursor=cursor, limit=limit))
 

@@ -88,12 +88,16 @@ class DocumentTable:
             lambda _: 0 if self._table is None else int(self._table.dataset.count_rows())
         )
 
-    async def read_range(self, after: int, up_to: int) -> list[StoredDocument]:
-        """Return the rows with versions above `after`, up to and including `up_to`; scans that column of all rows."""
-        where = f"version > {after} AND version <= {up_to}"
-        return await self._lance.run_with_location(
-            lambda _: [] if self._table is None else document_rows.from_arrow_table(self._table.read(where))
-        )
+    async def read_range(self, after: int, up_to: int) -> tuple[list[StoredDocument], int]:
+        """Return the rows and the end that `LanceTable.read_range` does; scans the versions of all rows."""
+
+        def read(_: TableLocation) -> tuple[list[StoredDocument], int]:
+            if self._table is None:
+                return [], up_to
+            rows, end = self._table.read_range("version", after, up_to)
+            return document_rows.from_arrow_table(rows), end
+
+        return await self._lance.run_with_location(read)
 
     def _open(self, location: TableLocation, log_last_index: int) -> None:
         try:

@@ -5,6 +5,7 @@ from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Final, NamedTuple
 
+from engram.disk.batches import Batch
 from engram.projections.lance.rows import LINES_TABLE, LanceErasure, sessions_filter
 from engram.projections.lance.store import LanceStore
 from engram.projections.primary.line_queries import read_line_versions, read_lines_after
@@ -44,18 +45,18 @@ class LineFeed:
         self.cursor = 0
         await self.store.clear()
 
-    async def read_rows(self, after: int, limit: int) -> Sequence[EmbeddedRow]:
+    async def read_rows(self, after: int, limit: int) -> Batch[EmbeddedRow]:
         """Return the rows that the table should have after a log index; an entry is never cut."""
         rows = await self._source.run_query(partial(read_lines_after, cursor=after, limit=limit))
-        return await asyncio.to_thread(self._embed, rows) if rows else ()
+        return Batch(await asyncio.to_thread(self._embed, rows), is_full=rows.is_full) if rows else rows
 
-    async def write_batch(self) -> int:
-        """Copy new lines, and return their number; from BATCH_ROWS on, more may be ready."""
+    async def write_batch(self) -> Batch[EmbeddedRow]:
+        """Copy new lines, and return them."""
         applied_index = self._source.applied_index
         if rows := await self.read_rows(self.cursor, BATCH_ROWS):
             await self.store.add(rows)
-        self.cursor = max(self.cursor, self.store.cursor, applied_index if len(rows) < BATCH_ROWS else 0)
-        return len(rows)
+        self.cursor = max(self.cursor, self.store.cursor, 0 if rows.is_full else applied_index)
+        return rows
 
     async def forget(self, erasures: Sequence[LanceErasure]) -> None:
         """Remove from the sessions of `erasures` every line that no longer exists: a message takes its notes along."""

@@ -203,11 +203,6 @@ def from_arrow_table(arrow_table: Any) -> list[StoredChunk]:
     return [StoredChunk(*values) for values in zip(*(columns[name] for name in StoredChunk._fields), strict=True)]
 
 
-def log_range_filter(after: int, up_to: int) -> str:
-    """Return the filter for rows with log indexes above `after`, up to and including `up_to`."""
-    return f"log_index > {after} AND log_index <= {up_to}"
-
-
 def scope_filter(scope: SearchScope) -> str:
     """Return the filter for the rows of `scope`."""
     parts = [f"tenant = {quote_sql_string(scope.tenant)}"]

@@ -23,7 +23,7 @@ from engram.projections.lance import indexes
 from engram.projections.lance import rows as lance_rows
 from engram.projections.lance.indexes import IndexBacklog, LanceHit
 from engram.projections.lance.lazy_import import import_lance
-from engram.projections.lance.rows import TABLE, LanceErasure, SearchScope, StoredChunk, TableLocation, log_range_filter
+from engram.projections.lance.rows import TABLE, LanceErasure, SearchScope, StoredChunk, TableLocation
 from engram.projections.lance.table import Database, LanceTable
 from engram.projections.primary.rows import EmbeddedRow, EmbeddingSpace
 from engram.util.allocator import trim_memory
@@ -170,11 +170,14 @@ class LanceStore:
             lambda: indexes.count_words(self._table, scope.counted_words, where, self.backlog)
         )
 
-    async def read_range(self, after: int, up_to: int) -> list[StoredChunk]:
-        """Return the rows with log indexes above `after`, up to and including `up_to`; scans that column of all rows."""
-        return await self._run_in_thread(
-            lambda: lance_rows.from_arrow_table(self._table.read(log_range_filter(after, up_to)))
-        )
+    async def read_range(self, after: int, up_to: int) -> tuple[list[StoredChunk], int]:
+        """Return the rows and the end that `LanceTable.read_range` does; scans the log indexes of all rows."""
+
+        def read() -> tuple[list[StoredChunk], int]:
+            rows, end = self._table.read_range("log_index", after, up_to)
+            return lance_rows.from_arrow_table(rows), end
+
+        return await self._run_in_thread(read)
 
     async def sample_legacy_table(self) -> list[tuple[int, str, str, str]]:
         """Return log index, tenant, session and message of some rows of the table that 0.1.0 made here for all nodes."""

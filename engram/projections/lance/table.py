@@ -13,6 +13,7 @@ from typing import Any, Final, NamedTuple
 
 import numpy as np
 
+from engram.disk import batches
 from engram.disk import files as disk
 from engram.projections.lance.lazy_import import import_lancedb
 from engram.util.allocator import trim_memory
@@ -31,6 +32,9 @@ VERSION_RETENTION: Final = timedelta(minutes=1)
 
 SCAN_ROWS: Final = 4096
 """Rows of a batch where only short columns are read."""
+
+RANGE_BATCHES: Final = 4
+"""One batch of the read models takes less room here than this many, with the rest of its last entry and vectors of twice the size."""
 
 METADATA_CACHE_BYTES: Final = 16 * 1024 * 1024
 INDEX_CACHE_BYTES: Final = 64 * 1024 * 1024
@@ -170,9 +174,19 @@ class LanceTable:
             self._indexed_ids = frozenset(each for segment in self._list_segments() for each in segment.fragment_ids)
         return [fragment for fragment in self.list_fragments() if fragment.fragment_id not in self._indexed_ids]
 
-    def read(self, where: str) -> Any:
-        """Return whole rows as an Arrow table."""
-        return self.dataset.to_table(filter=where, use_scalar_index=False)
+    def read_range(self, index_column: str, after: int, up_to: int) -> tuple[Any, int]:
+        """Return the whole rows with a log index in (after, end] as an Arrow table, and `end`.
+
+        That is `up_to`, unless the rows up to there fill several batches, as those of a deleted user can until they are erased.
+        """
+        arrow, rows = self.database.arrow, self.schema.empty_table()
+        for batch in self._scan(None, filter=f"{index_column} > {after} AND {index_column} <= {up_to}").to_batches():
+            rows = arrow.concat_tables([rows, arrow.Table.from_batches([batch], self.schema)])
+            # Fragments are not in log order, so the scan goes on after the range was halved.
+            while (halved := _halve_if_large(rows, index_column)) is not None:
+                up_to = min(up_to, halved)
+                rows = rows.filter(arrow.compute.less_equal(rows[index_column], up_to))
+        return rows.filter(arrow.compute.less_equal(rows[index_column], up_to)), up_to
 
     def select(self, columns: Sequence[str], where: str | None, fragment_ids: Collection[int] | None = None) -> Any:
         """Return some short columns and `_rowid` as an Arrow table; `fragment_ids` limits it to these fragments."""
@@ -275,8 +289,8 @@ class LanceTable:
         self._drop_segments([each for each in self._list_segments() if not old_ids.isdisjoint(each.fragment_ids)])
         written = []
         for group in groups:
-            batches = self._read_remaining([fragment.fragment_id for fragment in group], removed)
-            reader = self.database.arrow.RecordBatchReader.from_batches(self.schema, batches)
+            remaining = self._read_remaining([fragment.fragment_id for fragment in group], removed)
+            reader = self.database.arrow.RecordBatchReader.from_batches(self.schema, remaining)
             written += self._write_fragments(
                 reader, sum(each.rows for each in group), sum(each.size_bytes for each in group)
             )
@@ -321,6 +335,14 @@ class LanceTable:
 def fragment_ids_of(row_ids: Collection[int]) -> set[int]:
     """Return the fragments that have some rows."""
     return {row_id >> FRAGMENT_BITS for row_id in row_ids}
+
+
+def _halve_if_large(rows: Any, index_column: str) -> int | None:
+    """Return the log index that ends the first half of the entries in an Arrow table; None if it is small, or has only one entry."""
+    if not batches.is_full(rows.nbytes // RANGE_BATCHES):
+        return None
+    indexes = np.unique(rows[index_column].to_numpy())
+    return int(indexes[len(indexes) // 2 - 1]) if len(indexes) > 1 else None
 
 
 def _group_by_size(fragments: Sequence[Fragment]) -> Iterator[list[Fragment]]:

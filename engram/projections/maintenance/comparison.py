@@ -16,9 +16,7 @@ from engram.projections.primary.row_scan import (
     ReadModel,
     Row,
     RowKey,
-    RowSlice,
     find_client_ids,
-    read_range,
     read_slice,
 )
 from engram.projections.primary.tables import TEXT_TABLES
@@ -26,7 +24,7 @@ from engram.session_ids import describe_session as session_title
 from engram.session_ids import is_client_session
 
 SLICE_ROWS: Final = 2_000
-"""Rows of a piece: some 10 ms of reading, during which the file cannot be scrubbed, and a few MB."""
+"""Rows of a piece, if they are short: some 10 ms of reading, during which the file cannot be scrubbed."""
 
 QUOTABLE_TYPES: Final = frozenset({int, type(None)})
 """Types of values that a difference quotes: everything else may be a user's text."""
@@ -99,34 +97,46 @@ async def compare_stores(
             yield step
 
 
+class _SliceResult(NamedTuple):
+    """The comparison of one piece. It has none of the equal rows, so they are freed before the next piece is read."""
+
+    rows: int
+    end: RowKey | None
+    mismatch: "RowPair | None"
+
+
 async def _compare_model(
     model: ReadModel, stored: PrimaryReads, expected: PrimaryReads, catch_up: CatchUp, limit: int, tries: int
 ) -> AsyncIterator[int | StoreDifference]:
     after: RowKey | None = None
     while True:
-        row_slice, pair = await _compare_slice(model, stored, expected, catch_up, after, limit)
+        result = await _compare_slice(model, stored, expected, catch_up, after, limit)
         for _ in range(tries - 1):
-            if pair is None:
+            if result.mismatch is None:
                 break
-            row_slice, pair = await _compare_slice(model, stored, expected, catch_up, after, limit)
-        if pair is not None:
-            yield await _build_difference(model, pair, stored, expected)
+            result = await _compare_slice(model, stored, expected, catch_up, after, limit)
+        if result.mismatch is not None:
+            yield await _build_difference(model, result.mismatch, stored, expected)
             return
-        yield len(row_slice.rows)
-        if row_slice.end is None:
+        yield result.rows
+        if result.end is None:
             return
-        after = row_slice.end
+        after = result.end
 
 
 async def _compare_slice(
     model: ReadModel, stored: PrimaryReads, expected: PrimaryReads, catch_up: CatchUp, after: RowKey | None, limit: int
-) -> "tuple[RowSlice, RowPair | None]":
+) -> _SliceResult:
     row_slice = await stored.run_query(partial(read_slice, model=model, after=after, limit=limit))
     await catch_up(row_slice.applied_index)
-    expected_rows = await expected.run_query(
-        partial(read_range, model=model, after=after, end=row_slice.end, limit=len(row_slice.rows) + limit)
+    expected_slice = await expected.run_query(
+        partial(read_slice, model=model, after=after, limit=len(row_slice.rows) + limit, end=row_slice.end)
     )
-    return row_slice, find_first_mismatch(model, row_slice.rows, expected_rows)
+    if (end := expected_slice.end) is not None and end != row_slice.end:
+        # The expected rows filled a batch sooner. The stored ones after them would look like surplus ones.
+        row_slice = row_slice._replace(rows=[row for row in row_slice.rows if model.row_key(row) <= end], end=end)
+    mismatch = find_first_mismatch(model, row_slice.rows, expected_slice.rows)
+    return _SliceResult(len(row_slice.rows), row_slice.end, mismatch)
 
 
 class RowPair(NamedTuple):

@@ -16,11 +16,13 @@ from engram.projections.lance.document_rows import (
 )
 from engram.projections.lance.documents import DocumentTable
 from engram.projections.maintenance.comparison import StoreDifference
-from engram.projections.maintenance.lance_comparison import LOG_INDEX_MAX, RangeComparison
+from engram.projections.maintenance.lance_comparison import RangeComparison
 from engram.projections.primary.reads import PrimaryReads
 
 RANGE_ROWS: Final = 250
-"""Documents of a range: each may have 256 KiB."""
+"""Documents of a range, if they are short."""
+
+LOG_INDEX_MAX: Final = 2**63 - 1
 
 
 async def compare_range(table: DocumentTable, source: PrimaryReads, after: int) -> RangeComparison:
@@ -32,11 +34,12 @@ async def compare_range(table: DocumentTable, source: PrimaryReads, after: int) 
     assert table.describe is not None, "comparing documents requires `describe`"
     cursor = table.cursor
     rows = await read_changed_documents(source, after, RANGE_ROWS)
-    end = rows[-1].record.log_index if len(rows) >= RANGE_ROWS else None
-    actual = await table.read_range(after, LOG_INDEX_MAX if end is None else end)
-    search_data = await asyncio.to_thread(table.describe, [row.record for row in rows])
-    expected = {(row.identity, row.version): row for row in to_stored_documents(rows, search_data)}
-    return RangeComparison(end, len(actual), await _find_first_difference(source, cursor, actual, expected))
+    actual, end = await table.read_range(after, rows[-1].record.log_index if rows.is_full else LOG_INDEX_MAX)
+    in_range = [row for row in rows if row.record.log_index <= end]
+    search_data = await asyncio.to_thread(table.describe, [row.record for row in in_range])
+    expected = {(row.identity, row.version): row for row in to_stored_documents(in_range, search_data)}
+    difference = await _find_first_difference(source, cursor, actual, expected)
+    return RangeComparison(None if end == LOG_INDEX_MAX else end, len(actual), difference)
 
 
 async def _find_first_difference(

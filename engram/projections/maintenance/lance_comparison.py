@@ -3,18 +3,19 @@
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
 from typing import Final, NamedTuple
 
+from engram.disk.batches import Batch
 from engram.projections.lance.rows import LINES_TABLE, TABLE, StoredChunk, to_stored_chunk
 from engram.projections.lance.store import LanceStore
 from engram.projections.maintenance.comparison import StoreDifference
 from engram.projections.primary.rows import EmbeddedRow
 
 RANGE_ROWS: Final = 1_000
-"""Rows of a range: a few MB with their texts and vectors."""
+"""Rows of a range, if they are short."""
 
 TRIES: Final = 5
 """How often a range that differs is compared again: a running node writes and deletes meanwhile."""
 
-LOG_INDEX_MAX: Final = 2**63 - 1
+ReadRows = Callable[[int, int], Awaitable[Batch[EmbeddedRow]]]
 
 
 class ChunkPair(NamedTuple):
@@ -62,9 +63,7 @@ async def find_differences(
         after = comparison.end
 
 
-async def compare_range(
-    lance: LanceStore, read_rows: Callable[[int, int], Awaitable[Sequence[EmbeddedRow]]], after: int, table: str = TABLE
-) -> RangeComparison:
+async def compare_range(lance: LanceStore, read_rows: ReadRows, after: int, table: str = TABLE) -> RangeComparison:
     """Compare a range of log indexes after `after` with what `read_rows` returns for a cursor and a limit.
 
     Raises:
@@ -72,21 +71,32 @@ async def compare_range(
     """
     cursor = lance.cursor
     rows = await read_rows(after, RANGE_ROWS)
-    end = rows[-1].log_index if len(rows) >= RANGE_ROWS else None
-    actual = await lance.read_range(after, min(LOG_INDEX_MAX if end is None else end, cursor))
-    expected = [to_stored_chunk(row) for row in rows if row.log_index <= cursor and lance.space.contains(row)]
+    actual, end = await lance.read_range(after, min(rows[-1].log_index, cursor) if rows.is_full else cursor)
+    expected = [to_stored_chunk(row) for row in rows if row.log_index <= end and lance.space.contains(row)]
     if table == LINES_TABLE:
         # A line may wait for its new version, and the last bits of its vector depend on the processor.
-        waiting = {(row.tenant, row.session_id, row.message_id) for row in await read_rows(cursor, RANGE_ROWS)}
+        waiting = await _find_waiting_lines(read_rows, cursor)
         actual, expected = (
             [row._replace(vector=b"") for row in each if row[:3] not in waiting] for each in (actual, expected)
         )
     pair = _find_first_mismatch(actual, expected)
     return RangeComparison(
-        None if end is None or end >= cursor else end,
-        len(rows),
+        None if end >= cursor else end,
+        sum(row.log_index <= end for row in rows),
         None if pair is None else _build_difference(pair, table),
     )
+
+
+async def _find_waiting_lines(read_rows: ReadRows, cursor: int) -> set[tuple[str, str, str]]:
+    """Return tenant, session and id of the first RANGE_ROWS lines after `cursor`, however many batches their texts fill."""
+    waiting: set[tuple[str, str, str]] = set()
+    while len(waiting) < RANGE_ROWS:
+        rows = await read_rows(cursor, RANGE_ROWS - len(waiting))
+        waiting.update((row.tenant, row.session_id, row.message_id) for row in rows)
+        if not rows.is_full:
+            break
+        cursor = rows[-1].log_index
+    return waiting
 
 
 def _find_first_mismatch(actual: Sequence[StoredChunk], expected: Sequence[StoredChunk]) -> ChunkPair | None:

@@ -3,7 +3,6 @@
 Any key may have expired or been evicted, so an absent one is no difference. Those that are left must be right.
 """
 
-import asyncio
 from collections.abc import AsyncIterator, Callable, Container, Iterator, Sequence
 from functools import partial
 from typing import Final, NamedTuple
@@ -22,10 +21,15 @@ from engram.projections.redis.layout import (
     decode_messages,
     decode_state,
 )
-from engram.projections.redis.queries import find_missing_sessions, read_session_versions, read_session_window
+from engram.projections.redis.queries import (
+    find_missing_sessions,
+    read_session_versions,
+    read_session_window,
+    read_session_windows,
+)
 
 PAGE_SESSIONS: Final = 32
-"""Sessions compared at the same time."""
+"""Sessions compared at the same time, if their messages are short."""
 
 TRIES: Final = 3
 """How often a session that differs is compared again: a running node writes meanwhile."""
@@ -70,16 +74,27 @@ async def find_differences(
     while page := await source.run_query(partial(read_session_versions, after=after, limit=PAGE_SESSIONS)):
         probes = await redis.probe_sessions([stamp.name for stamp in page])
         present = [stamp.name for stamp, probe in zip(page, probes, strict=True) if probe.has_keys]
-        page_differences = await asyncio.gather(
-            *(_compare_with_retries(redis, source, name, log_store, waiting) for name in present)
-        )
-        for difference in page_differences:
-            if difference is not None:
+        for name in await _find_differing_sessions(redis, source, present, log_store):
+            if (difference := await _compare_with_retries(redis, source, name, log_store, waiting)) is not None:
                 yield difference
         after = page[-1].session_key
         progress(len(page), len(page) - len(present))
     async for difference in _find_surplus_keys(redis, source):
         yield difference
+
+
+async def _find_differing_sessions(
+    redis: RedisStore, source: PrimaryReads, names: Sequence[SessionName], log_store: str
+) -> list[SessionName]:
+    """Return the sessions that differ at a first look, which takes as many at a time as fill a batch."""
+    differing: list[SessionName] = []
+    while names:
+        windows = await source.run_query(partial(read_session_windows, names=names, window=redis.window))
+        for expected, stored in zip(windows, await redis.read(names[: len(windows)], redis.window), strict=True):
+            if expected is not None and any(_compare_session(expected, stored, log_store)):
+                differing.append(expected.name)
+        names = names[len(windows) :]
+    return differing
 
 
 async def _compare_with_retries(

@@ -27,6 +27,7 @@ from engram.projections.primary.row_scan import count_rows
 from engram.projections.primary.rows import SessionName
 from engram.projections.primary.store import PrimaryStore
 from engram.projections.redis.client import RedisFailedError, RedisStore
+from engram.util.allocator import trim_memory
 from engram.util.clock import Clock
 from engram.util.wording import format_count
 
@@ -94,6 +95,7 @@ class StoreVerifier:
             await replay_up_to(self._read, fresh, log_index)
             self._job.log_index = fresh.applied_index
 
+        trim_memory()  # what the replay has freed is in the heap of another thread
         with self._job.begin_step("comparing the read models", await self._stored.run_query(count_rows)) as advance:
             async for step in compare_stores(self._stored, fresh, catch_up, rows=COMPARE_ROWS, tries=TRIES):
                 if isinstance(step, StoreDifference):
@@ -145,6 +147,7 @@ class StoreVerifier:
         compare: Callable[[int], Awaitable[RangeComparison]],
         wait: Callable[[], Awaitable[None]],
     ) -> None:
+        trim_memory()  # Lance's threads would not reuse what the steps before have freed
         with self._job.begin_step(f"comparing {subject}", rows) as advance:
             async for difference in lance_comparison.find_differences(compare, wait, advance):
                 self._job.findings.append(difference)

@@ -9,6 +9,7 @@ reading it for each message would scan the whole table.
 from collections.abc import Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
+from engram.disk.batches import Batch, fetch_batch
 from engram.disk.database import Connection
 from engram.projections.primary.message_columns import MODEL_SQL
 from engram.projections.primary.queries import EMBEDDING_STATUSES, snapshot
@@ -19,27 +20,29 @@ from engram.projections.state_machine.state import PRESENT, first_slot, slot_log
 _SLOTS_PER_ENTRY: Final = first_slot(1)
 """Slots of an entry."""
 
-_PAGE_WITH_DIMENSIONS: Final = f"""
-WITH page AS (
-  SELECT slot, session_key, message_id, {MODEL_SQL} AS model, vectors_index FROM messages WHERE slot > ?1 ORDER BY slot LIMIT ?2
-), sized AS (
-  SELECT *, coalesce((
-    SELECT length(vector) / 2 FROM vectors v
-    WHERE v.slot >= vectors_index * {_SLOTS_PER_ENTRY} AND v.slot < (vectors_index + 1) * {_SLOTS_PER_ENTRY} AND v.session_key > 0 LIMIT 1
-  ), 0) AS dimension FROM page
-)
+_DIMENSION: Final = f"""coalesce((
+  SELECT length(vector) / 2 FROM vectors v
+  WHERE v.slot >= m.vectors_index * {_SLOTS_PER_ENTRY} AND v.slot < (m.vectors_index + 1) * {_SLOTS_PER_ENTRY} AND v.session_key > 0 LIMIT 1
+), 0)"""
+_COUNT_BY_SPACE: Final = f"""
+SELECT max(slot), model, {_DIMENSION} AS dimension, count(*)
+FROM (SELECT slot, {MODEL_SQL} AS model, vectors_index FROM messages WHERE slot > ?1 ORDER BY slot LIMIT ?2) m
+GROUP BY model, dimension
 """
-_COUNT_BY_SPACE: Final = (
-    _PAGE_WITH_DIMENSIONS + "SELECT max(slot), model, dimension, count(*) FROM sized GROUP BY model, dimension"
-)
-_IN_OTHER_SPACES: Final = (
-    _PAGE_WITH_DIMENSIONS
-    + """
-SELECT sized.slot, s.tenant, s.session_id, sized.message_id, c.text
-FROM sized CROSS JOIN contents c USING (slot) CROSS JOIN sessions s USING (session_key)
-WHERE model <> ?3 OR (dimension <> ?4 AND dimension <> 0) ORDER BY sized.slot
+_IN_OTHER_SPACES: Final = f"""
+SELECT m.slot, s.tenant, s.session_id, m.message_id, c.text
+FROM messages m CROSS JOIN contents c USING (slot) CROSS JOIN sessions s USING (session_key)
+WHERE m.slot > ?1 AND m.slot <= ?2 AND ({MODEL_SQL} <> ?3 OR {_DIMENSION} NOT IN (?4, 0)) ORDER BY m.slot
 """
-)
+_CHUNKS: Final = f"""
+SELECT v.slot, s.tenant, s.session_id, p.agent_id, p.user_id, m.message_id, m.ordinal, v.chunk, v.start, v."end", m.role, c.name,
+  coalesce(m.occurred_at_ms, m.at_ms), iif(v.chunk = 0, c.text, NULL), {MODEL_SQL}, v.vector, m.slot, c.metadata
+FROM vectors v CROSS JOIN messages m ON m.session_key = v.session_key AND m.ordinal = v.ordinal
+CROSS JOIN contents c ON c.slot = m.slot CROSS JOIN sessions s ON s.session_key = v.session_key
+LEFT JOIN profiles p ON p.session_key = s.session_key
+WHERE v.slot >= ? AND v.slot < ? ORDER BY v.slot
+"""
+"""Only the first chunk of a message has its text: a long one has hundreds of chunks, and all are in one entry."""
 _WAITING_TENANTS: Final = (
     "SELECT DISTINCT tenant FROM sessions INDEXED BY sessions_pending WHERE pending_embeddings > 0"
 )
@@ -74,32 +77,35 @@ def count_by_space(connection: Connection, *, after: int, limit: int) -> SpaceCo
 
 
 def find_in_other_spaces(connection: Connection, space: EmbeddingSpace, *, after: int, limit: int) -> OtherSpacePage:
-    """Return which of the next `limit` messages after the slot `after` have vectors, but not of `space`."""
+    """Return which of the next `limit` messages after the slot `after` have vectors, but not of `space`; one batch at most."""
     with snapshot(connection):
         end, scanned_count = connection.execute(_PAGE_END, (after, limit)).fetchone()
-        rows = connection.execute(_IN_OTHER_SPACES, (after, limit, space.model, space.dimension)).fetchall()
+        rows = fetch_batch(connection, _IN_OTHER_SPACES, (after, end, space.model, space.dimension), None)
+    if rows.is_full:
+        return OtherSpacePage(_to_pending_embeddings(rows), rows[-1][0])
     return OtherSpacePage(_to_pending_embeddings(rows), end if scanned_count == limit else None)
 
 
-def pending_embeddings(connection: Connection, *, after: int = 0, limit: int) -> list[PendingEmbedding]:
+def pending_embeddings(connection: Connection, *, after: int = 0, limit: int) -> Batch[PendingEmbedding]:
     """Return messages that wait for vectors, after the log index `after`.
 
     An entry is never cut, so that the last row's log index is the next `after`: there may be more rows than
-    `limit` by what is left of the last entry.
+    `limit` by what is left of the last entry. Long texts fill the batch with fewer.
     """
     return _messages_by_status(connection, "pending", after, limit)
 
 
 def next_embedding_batch(connection: Connection, *, limit: int) -> list[PendingEmbedding]:
-    """Return pending messages: the oldest, or an equal share of each tenant if at least `limit` are pending."""
+    """Return pending messages: the oldest, or an equal share of each tenant if those fill a batch."""
     oldest = pending_embeddings(connection, limit=limit)
-    tenants = connection.execute(_WAITING_TENANTS).fetchall() if len(oldest) >= limit else []
+    tenants = connection.execute(_WAITING_TENANTS).fetchall() if oldest.is_full else []
     if len(tenants) <= 1:
         return oldest
     share = max(1, limit // len(tenants))
-    return _to_pending_embeddings(
-        [row for tenant_row in tenants[:limit] for row in connection.execute(_PENDING_OF_TENANT, (*tenant_row, share))]
+    shares = (
+        fetch_batch(connection, _PENDING_OF_TENANT, (*tenant_row, share), share) for tenant_row in tenants[:limit]
     )
+    return _to_pending_embeddings([row for rows in shares for row in rows])
 
 
 def abandoned_embeddings(connection: Connection, *, after: int = 0, limit: int) -> list[PendingEmbedding]:
@@ -107,21 +113,29 @@ def abandoned_embeddings(connection: Connection, *, after: int = 0, limit: int) 
     return _messages_by_status(connection, "abandoned", after, limit)
 
 
-def chunks_embedded_after(connection: Connection, cursor: int, limit: int) -> list[EmbeddedRow]:
-    """Return chunks whose vectors were given after the log index `cursor`, in log order; paged as `pending_embeddings` is."""
-    query = (
-        "SELECT v.slot, s.tenant, s.session_id, p.agent_id, p.user_id, m.message_id, m.ordinal, v.chunk, v.start,"
-        f' v."end", m.role, c.name, coalesce(m.occurred_at_ms, m.at_ms), c.text, {MODEL_SQL}, v.vector, m.slot, c.metadata'
-        " FROM vectors v CROSS JOIN messages m ON m.session_key = v.session_key AND m.ordinal = v.ordinal"
-        " CROSS JOIN contents c ON c.slot = m.slot CROSS JOIN sessions s ON s.session_key = v.session_key"
-        " LEFT JOIN profiles p ON p.session_key = s.session_key"
-        " WHERE v.slot >= ? AND v.slot < ? ORDER BY v.slot LIMIT ?"
-    )
-    rows = fetch_whole_entries(connection, query, cursor, limit)
-    return [
-        EmbeddedRow._make((*row, slot_log_index(slot), slot_log_index(message_slot), decode_metadata(metadata)))
-        for slot, *row, message_slot, metadata in rows
-    ]
+def chunks_embedded_after(connection: Connection, cursor: int, limit: int) -> Batch[EmbeddedRow]:
+    """Return chunks whose vectors were given after the log index `cursor`, in log order; paged as `pending_embeddings` is.
+
+    The chunks of a message share one copy of its text.
+    """
+    texts: dict[int, str] = {}
+    with snapshot(connection):
+        rows = fetch_whole_entries(connection, _CHUNKS, cursor, limit)
+        chunks = Batch[EmbeddedRow](is_full=rows.is_full)
+        for slot, *row, text, model, vector, message_slot, metadata in rows:
+            if message_slot not in texts:
+                texts[message_slot] = _read_text(connection, message_slot) if text is None else text
+            indexes = slot_log_index(slot), slot_log_index(message_slot)
+            chunks.append(
+                EmbeddedRow._make((*row, texts[message_slot], model, vector, *indexes, decode_metadata(metadata)))
+            )
+    return chunks
+
+
+def _read_text(connection: Connection, slot: int) -> str:
+    """Return the text of a message whose first chunk is missing, as in a damaged file."""
+    text: str = connection.execute("SELECT text FROM contents WHERE slot = ?", (slot,)).fetchone()[0]
+    return text
 
 
 def embedding_space(connection: Connection) -> EmbeddingSpace | None:
@@ -136,24 +150,27 @@ def embedding_space(connection: Connection) -> EmbeddingSpace | None:
 
 def _messages_by_status(
     connection: Connection, status: EmbeddingStatus, after: int, limit: int
-) -> list[PendingEmbedding]:
+) -> Batch[PendingEmbedding]:
     code = EMBEDDING_STATUSES.index(status)
     query = (
         "SELECT m.slot, s.tenant, s.session_id, m.message_id, c.text"
         " FROM messages m CROSS JOIN contents c USING (slot) CROSS JOIN sessions s USING (session_key)"
-        f" WHERE m.embedding = {code} AND m.slot >= ? AND m.slot < ? ORDER BY m.slot LIMIT ?"
+        f" WHERE m.embedding = {code} AND m.slot >= ? AND m.slot < ? ORDER BY m.slot"
     )
-    return _to_pending_embeddings(fetch_whole_entries(connection, query, after, limit))
+    rows = fetch_whole_entries(connection, query, after, limit)
+    return Batch(_to_pending_embeddings(rows), is_full=rows.is_full)
 
 
-def fetch_whole_entries(connection: Connection, query: str, after: int, limit: int) -> list[tuple[Any, ...]]:
-    """Return rows of `query`, which begin with a slot. The last entry is complete, so that its log index can be the next cursor."""
+def fetch_whole_entries(connection: Connection, query: str, after: int, limit: int) -> Batch[tuple[Any, ...]]:
+    """Return one batch of the rows of `query`, which takes a range of slots and whose rows begin with a slot.
+
+    The last entry is complete, so that its log index can be the next cursor.
+    """
     with snapshot(connection):
-        rows = connection.execute(query, (first_slot(after + 1), first_slot(PRESENT), limit)).fetchall()
-        if len(rows) == limit:
+        rows = fetch_batch(connection, query, (first_slot(after + 1), first_slot(PRESENT)), limit)
+        if rows.is_full:
             slot = rows[-1][0]
-            end = first_slot(slot_log_index(slot) + 1)
-            rows += connection.execute(query, (slot + 1, end, -1)).fetchall()
+            rows.extend(connection.execute(query, (slot + 1, first_slot(slot_log_index(slot) + 1))))
     return rows
 
 

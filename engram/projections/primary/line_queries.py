@@ -4,6 +4,8 @@
 
 from typing import Final
 
+from engram.disk.batches import Batch
+from engram.disk.bulk import select_by_keys
 from engram.disk.database import Connection
 from engram.events import NOTES_COLLECTION, STATEMENTS_COLLECTION
 from engram.projections.primary.embeddings import fetch_whole_entries
@@ -21,10 +23,14 @@ UNION ALL SELECT slot, session_key, iif(collection = '{NOTES_COLLECTION}', 'note
 FROM records WHERE +collection IN ('{NOTES_COLLECTION}', '{STATEMENTS_COLLECTION}') AND {{condition}}
 """
 _LINES_AFTER: Final = f"""
-SELECT l.slot, l.session_key, tenant, session_id, agent_id, user_id, id, text, at_ms, begun_index, message_id
-FROM ({_LINES.format(condition="slot >= ?1 AND slot < ?2 AND +session_key IN (SELECT session_key FROM sessions)")} ORDER BY slot LIMIT ?3) l
-CROSS JOIN sessions s ON s.session_key = l.session_key LEFT JOIN profiles p ON p.session_key = l.session_key ORDER BY l.slot
+{_LINES.format(condition="slot >= ?1 AND slot < ?2 AND +session_key IN (SELECT session_key FROM sessions)")} ORDER BY slot
 """
+_SESSIONS: Final = """
+WITH wanted (session_key) AS (VALUES (?))
+SELECT s.session_key, tenant, session_id, agent_id, user_id
+FROM wanted CROSS JOIN sessions s USING (session_key) LEFT JOIN profiles p ON p.session_key = s.session_key
+"""
+"""A query of its own: joined with the lines, it would make SQLite sort them."""
 _WITH_NEW_LINES: Final = f"""
 SELECT DISTINCT session_id FROM ({_LINES.format(condition="slot >= ?1")}) l
 CROSS JOIN sessions s ON s.session_key = l.session_key WHERE +tenant = ?2 LIMIT ?3
@@ -38,17 +44,19 @@ WHERE session_key = ? AND stored_id = ?
 """
 
 
-def read_lines_after(connection: Connection, cursor: int, limit: int) -> list[EmbeddedRow]:
+def read_lines_after(connection: Connection, cursor: int, limit: int) -> Batch[EmbeddedRow]:
     """Return those that were written after a log index, in log order and without vectors; an entry is never cut.
 
     `message_id` is the kind, a slash and an id. The `text` of a statement or a note is its JSON. A note has the role, name, time and
     metadata of its message.
     """
-    lines = []
     with snapshot(connection):
         rows = fetch_whole_entries(connection, _LINES_AFTER, cursor, limit)
-        for slot, session_key, *session, line_id, text, at_ms, begun_index, message_id in rows:
-            labels = None
+        session_keys = sorted({(row[1],) for row in rows})
+        sessions = {key: columns for key, *columns in select_by_keys(connection, _SESSIONS, session_keys)}
+        lines = Batch[EmbeddedRow](is_full=rows.is_full)
+        for slot, session_key, line_id, text, at_ms, begun_index, message_id in rows:
+            session, labels = sessions[session_key], None
             if line_id.startswith("notes/"):
                 labels = connection.execute(_NOTED_MESSAGE, (session_key, encode_message_id(message_id))).fetchone()
             role, name, when_ms, metadata = labels or ("user", None, at_ms, None)

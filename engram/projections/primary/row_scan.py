@@ -9,6 +9,7 @@ the applied index. The timeline is included for existing sessions only.
 from collections.abc import Collection, Sequence
 from typing import Any, Final, NamedTuple
 
+from engram.disk.batches import fetch_batch
 from engram.disk.database import Connection
 from engram.projections.primary.queries import snapshot
 from engram.projections.primary.tables import RECORDS, TEXT_TABLES
@@ -16,6 +17,8 @@ from engram.projections.state_machine.state import ENTRY_BITS, first_slot, slot_
 
 Row = tuple[Any, ...]
 """The key, then the columns. Of a slot only the log index is compared: where an entry lost a row, the others have lower slots."""
+
+RowKey = tuple[Any, ...]
 
 SLOT: Final = "slot"
 
@@ -51,6 +54,10 @@ class ReadModel(NamedTuple):
     def order_by_sql(self) -> str:
         """What follows ORDER BY."""
         return ", ".join(self.key)
+
+    def row_key(self, row: Row) -> RowKey:
+        """Return the values that order a row."""
+        return row[: len(self.key)]
 
     def normalize_row(self, row: Row) -> Row:
         """Return a row in a form that is equal in all stores whose reads have the same results."""
@@ -187,8 +194,6 @@ READ_MODELS: Final[Collection[ReadModel]] = (
 )
 
 
-RowKey = tuple[Any, ...]
-
 _PART_END: Final = "SELECT max(slot) FROM (SELECT slot FROM contents WHERE slot > ? ORDER BY slot LIMIT ?)"
 _UNERASED_CONTENT: Final = (
     "SELECT slot FROM contents WHERE slot > ? AND slot <= ? AND slot NOT IN (SELECT slot FROM messages)"
@@ -224,25 +229,23 @@ class UnerasedContentScan(NamedTuple):
     """Slot of the last text that was searched: the next ones begin after it. None: there are no more."""
 
 
-def read_slice(connection: Connection, model: ReadModel, after: RowKey | None, limit: int) -> RowSlice:
-    """Return up to `limit` rows after the key `after`, and the rest of an entry that would be cut."""
+def read_slice(
+    connection: Connection, model: ReadModel, after: RowKey | None, limit: int, end: RowKey | None = None
+) -> RowSlice:
+    """Return one batch of up to `limit` rows after the key `after`, and the rest of an entry that would be cut.
+
+    With `end`, which is that of another slice, no later row is read.
+    """
     with snapshot(connection):
         (applied_index,) = connection.execute("SELECT applied_index FROM state").fetchone()
-        rows = _fetch_rows(connection, model, after, None, limit)
-        if len(rows) < limit:
-            return RowSlice(applied_index, rows, None)
-        end = _row_key(model, rows[-1])
+        rows = fetch_batch(connection, *_build_range_query(model, after, end), limit)
+        if not rows.is_full:
+            return RowSlice(applied_index, rows, end)
+        end = model.row_key(rows[-1])
         if model.is_keyed_by_slot:
             end, last = (first_slot(slot_log_index(end[0]) + 1) - 1,), end
-            rows += _fetch_rows(connection, model, last, end, -1)
+            rows.extend(connection.execute(*_build_range_query(model, last, end)))
     return RowSlice(applied_index, rows, end)
-
-
-def read_range(
-    connection: Connection, model: ReadModel, after: RowKey | None, end: RowKey | None, limit: int
-) -> list[Row]:
-    """Return up to `limit` rows after the key `after` up to the key `end`."""
-    return _fetch_rows(connection, model, after, end, limit)
 
 
 def count_rows(connection: Connection) -> int:
@@ -270,16 +273,10 @@ def scan_for_unerased_content(connection: Connection, after: int, limit: int) ->
     return UnerasedContentScan(None if row is None else int(row[0]), end)
 
 
-def _fetch_rows(
-    connection: Connection, model: ReadModel, after: RowKey | None, end: RowKey | None, limit: int
-) -> list[Row]:
+def _build_range_query(model: ReadModel, after: RowKey | None, end: RowKey | None) -> tuple[str, list[Any]]:
     query, values = model.select_sql, list[Any]()
     for comparison, bound in ((">", after), ("<=", end)):
         if bound is not None:
             query += f" AND ({model.order_by_sql}) {comparison} ({', '.join('?' * len(bound))})"
             values += bound
-    return connection.execute(f"{query} ORDER BY {model.order_by_sql} LIMIT ?", (*values, limit)).fetchall()
-
-
-def _row_key(model: ReadModel, row: Row) -> RowKey:
-    return row[: len(model.key)]
+    return f"{query} ORDER BY {model.order_by_sql}", values

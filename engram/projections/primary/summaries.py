@@ -4,10 +4,11 @@ from collections.abc import Sequence
 from itertools import pairwise
 from typing import Final
 
+from engram.disk import batches
 from engram.disk.bulk import insert_rows, update_or_delete_rows
 from engram.disk.database import Connection
 from engram.projections.primary import queries
-from engram.projections.primary.queries import messages_between, snapshot
+from engram.projections.primary.queries import message_batch_between, snapshot
 from engram.projections.primary.rows import MessageRow, SessionRow, SummaryRow
 from engram.projections.primary.schema import NEEDS_SUMMARY_CONDITION, SUMMARY_INDEX_SQL
 from engram.projections.primary.tables import SUMMARIES
@@ -174,7 +175,7 @@ def sessions_to_summarize(connection: Connection, *, threshold: int, offset: int
 
 
 def unsummarized_messages(connection: Connection, session_key: int, *, keep: int, limit: int) -> list[MessageRow]:
-    """Return the oldest consecutive messages in no summary, `limit` at most.
+    """Return the oldest consecutive messages in no summary, `limit` at most, and fewer if their texts are long.
 
     The last `keep` messages of the session stay in its conversation. Messages whose summary was forgotten, and that
     have summarized ones after them, come first, whatever `keep` is.
@@ -201,4 +202,11 @@ def _oldest_gap_messages(connection: Connection, session_key: int, limit: int) -
 
 
 def _messages_in_gap(connection: Connection, session_key: int, after: int, before: int, limit: int) -> list[MessageRow]:
-    return messages_between(connection, session_key, after + 1, before, limit)
+    """Only texts count towards the batch, as in a summarizer's request: pictures must not make summaries shorter."""
+    messages: list[MessageRow] = []
+    while True:
+        part = message_batch_between(connection, session_key, after + 1, before, limit - len(messages))
+        messages += part
+        if not part.is_full or batches.is_full(sum(len(message.text) for message in messages)):
+            return messages
+        after = part[-1].ordinal

@@ -6,6 +6,7 @@ A call is bounded in rows and in text, because every other reader waits for it.
 from collections.abc import Sequence
 from typing import Final, NamedTuple
 
+from engram.disk import batches
 from engram.disk.database import Connection
 from engram.projections.primary import queries
 from engram.projections.primary.rows import FactRow, MessageRow, SessionName, SessionRow
@@ -17,9 +18,6 @@ ROWS_MAX: Final = 200
 
 TEXT_CHARACTERS_MAX: Final = 1_000_000
 """Of one session's window, the newest message aside: messages may have 1 MiB, and a context shows few of that size."""
-
-_PAGE_MESSAGES: Final = 32
-"""Messages of one session read at a time."""
 
 
 class SessionVersion(NamedTuple):
@@ -89,21 +87,29 @@ def read_session_window(connection: Connection, name: SessionName, window: int) 
         return SessionWindow(session, _read_latest_messages(connection, session, window), facts)
 
 
+def read_session_windows(
+    connection: Connection, names: Sequence[SessionName], window: int
+) -> list[SessionWindow | None]:
+    """Return `read_session_window` of the leading `names`: at least one, and more until they fill a batch."""
+    return batches.take_batch(read_session_window(connection, name, window) for name in names)
+
+
 def read_session_updates(
     connection: Connection, requests: Sequence[UpdateRequest], *, window: int, cutoff_ms: int, rows_max: int
 ) -> list[SessionUpdate | None]:
-    """Return the updates for the leading `requests`: at least one, and more until they have `rows_max` rows.
+    """Return the updates for the leading `requests`: at least one, and more until they have `rows_max` rows or fill a batch.
 
     None stands for a session that is gone, or was not used after `cutoff_ms`.
     """
     updates: list[SessionUpdate | None] = []
-    rows = 0
+    rows = size_bytes = 0
     with queries.snapshot(connection):
         for request in requests:
             update = _read_session_update(connection, request, window, cutoff_ms)
             updates.append(update)
             rows += 1 if update is None else 1 + len(update.window.recent) + len(update.window.facts)
-            if rows >= rows_max:
+            size_bytes += batches.measure_row(update)
+            if rows >= rows_max or batches.is_full(size_bytes):
                 break
     return updates
 
@@ -153,11 +159,11 @@ def _read_new_messages(
         return None
     if count == 0:
         return []
-    added = queries.messages_between(
+    added = queries.message_batch_between(
         connection, session.session_key, contents.next_ordinal, session.next_ordinal, window
     )
     characters = contents.characters + sum(message.characters for message in added)
-    return added if characters <= TEXT_CHARACTERS_MAX else None
+    return added if characters <= TEXT_CHARACTERS_MAX and not added.is_full else None
 
 
 def _read_latest_messages(connection: Connection, session: SessionRow, window: int) -> list[MessageRow]:
@@ -166,14 +172,14 @@ def _read_latest_messages(connection: Connection, session: SessionRow, window: i
     characters = 0
     before = session.next_ordinal
     while len(latest) < window:
-        limit = min(_PAGE_MESSAGES, window - len(latest))
-        part = queries.messages_between(connection, session.session_key, 0, before, limit, descending=True)
+        limit = window - len(latest)
+        part = queries.message_batch_between(connection, session.session_key, 0, before, limit, descending=True)
         for message in part:
             characters += message.characters
             if latest and characters > TEXT_CHARACTERS_MAX:
                 return latest[::-1]
             latest.append(message)
-        if len(part) < limit:
+        if not part.is_full:
             break
         before = part[-1].ordinal
     return latest[::-1]

@@ -27,7 +27,9 @@ from engram.projections.state_machine.state import (
     EMBEDDING_DONE,
     EMBEDDING_PENDING,
     BatchState,
+    ContentOutline,
     ErasedMessage,
+    MessageContent,
     MessageState,
     Outcome,
     SessionState,
@@ -44,21 +46,38 @@ def utf8_size(text: str) -> int:
     return len(text) if text.isascii() else len(text.encode())
 
 
+def get_content(message: MessageState) -> MessageContent | MessageAppended:
+    """Return the content of a message whose id an event of the batch appends."""
+    assert message.content is not None, "the content is loaded for `compared_ids`"
+    return message.content
+
+
+def outline_message(message: MessageState) -> ContentOutline:
+    """Return the outline of a message that was loaded with its outline or its content."""
+    return message.outline or build_outline(message, get_content(message))
+
+
+def build_outline(message: MessageState, content: MessageContent | MessageAppended) -> ContentOutline:
+    """Return the outline of `content`, which is that of `message`."""
+    return ContentOutline(len(content.text), utf8_size(content.text), _describe_content(message, content))
+
+
 def is_same_message(existing: MessageState | MessageAppended, event: MessageAppended) -> bool:
     """Return whether `event` repeats the message that has its id.
 
     An event without `data` or `original` matches any value of that field. Nodes of the first version write neither, and all nodes must
     agree on what is a duplicate.
     """
+    content = existing if isinstance(existing, MessageAppended) else get_content(existing)
     return (
-        existing.text == event.text
+        content.text == event.text
         and existing.role == event.role
         and existing.private == event.private
-        and (event.data is None or event.data == existing.data or is_same_json(event.data, existing.data))
+        and (event.data is None or event.data == content.data or is_same_json(event.data, content.data))
         and (
             event.original is None
-            or event.original == existing.original
-            or has_same_calls_and_media(event.original, existing.original)
+            or event.original == content.original
+            or has_same_calls_and_media(event.original, content.original)
         )
     )
 
@@ -101,6 +120,10 @@ class _MessageAppendedRules(MessageEventRules[MessageAppended]):
 
     def check_limits(self, event: MessageAppended) -> None:
         check_message(event)
+
+    def declare_needs(self, event: MessageAppended, needs: SessionNeeds) -> None:
+        needs.message_ids.add(event.message_id)
+        needs.compared_ids.add(event.message_id)
 
     def had_effect(self, session: SessionState, event: MessageAppended, log_index: int) -> bool | None:
         message = session.messages.get(event.message_id)
@@ -145,12 +168,9 @@ class _MessageAppendedRules(MessageEventRules[MessageAppended]):
             batch.allocate_slot(),
             session.next_ordinal,
             event.role,
-            event.text,
             event.tokens,
             event.at_ms,
             EMBEDDING_PENDING if event.text else EMBEDDING_DONE,
-            data=event.data,
-            original=event.original,
             event=event,
             private=event.private,
         )
@@ -247,6 +267,7 @@ class _MessageDeletedRules(DeletionRules[MessageDeleted]):
 
     def declare_needs(self, event: MessageDeleted, needs: SessionNeeds) -> None:
         needs.message_ids.add(event.message_id)
+        needs.outlined_ids.add(event.message_id)
         needs.deleted_ids = needs.deleted_ids or set()
         needs.deleted_ids.add(event.message_id)
         records.require_derived_records(needs, event.message_id)
@@ -303,19 +324,27 @@ class _MessageDeletedRules(DeletionRules[MessageDeleted]):
 
 
 def _describe_erased(message: MessageState | MessageAppended | MessageDeleted) -> ErasedMessage:
-    """In doubt a reply is no answer, which only hides more. The fold must not parse a message as each version does."""
     if isinstance(message, MessageDeleted):
         return ErasedMessage(message.private, message.answer, message.link_hash)
-    may_go_on = any(hint in (message.original or "") for hint in _STEP_HINTS)
-    is_answer = message.role == "assistant" and bool(message.text) and not may_go_on
-    link = read_link(message.original) if is_answer or message.private else None
+    if isinstance(message, MessageState):
+        return outline_message(message).erased
+    return _describe_content(message, message)
+
+
+def _describe_content(
+    message: MessageState | MessageAppended, content: MessageContent | MessageAppended
+) -> ErasedMessage:
+    """In doubt a reply is no answer, which only hides more. The fold must not parse a message as each version does."""
+    may_go_on = any(hint in (content.original or "") for hint in _STEP_HINTS)
+    is_answer = message.role == "assistant" and bool(content.text) and not may_go_on
+    link = read_link(content.original) if is_answer or message.private else None
     return ErasedMessage(message.private, is_answer, None if link is None else hash_link(link))
 
 
 def _remove_message(batch: BatchState, session: SessionState, message_id: str, message: MessageState) -> None:
     session.message_count -= 1
     session.token_count -= message.tokens
-    session.text_bytes -= utf8_size(message.text)
+    session.text_bytes -= outline_message(message).text_bytes
     session.pending_embeddings -= message.embedding == EMBEDDING_PENDING
     session.abandoned_embeddings -= message.embedding == EMBEDDING_ABANDONED
     if session.new_vectors.pop(message.ordinal, None) is None and message.vectors_index:

@@ -27,10 +27,23 @@ def replacement_fields(event: Event) -> dict[str, Any]:
 class SessionNeeds:
     """What must be loaded of one session to fold a batch."""
 
-    __slots__ = ("all_keys", "deleted_ids", "item_lookups", "key_ids", "message_ids", "summarized_ids", "users")
+    __slots__ = (
+        "all_keys",
+        "compared_ids",
+        "deleted_ids",
+        "item_lookups",
+        "key_ids",
+        "message_ids",
+        "outlined_ids",
+        "summarized_ids",
+        "users",
+    )
 
     def __init__(self) -> None:
         self.message_ids: set[str] = set()
+        self.compared_ids: set[str] = set()
+        self.outlined_ids: set[str] = set()
+        """Those of `message_ids` whose whole content is needed, and those of which its outline is."""
         self.deleted_ids: set[str] | None = None
         self.summarized_ids: set[str] | None = None
         """These and `deleted_ids` are also in `message_ids`; the summaries that cover them are needed, too."""

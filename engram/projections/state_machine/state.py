@@ -75,21 +75,36 @@ class ErasedMessage(NamedTuple):
     link_hash: int | None = None
 
 
+class MessageContent(NamedTuple):
+    """The fields of a message that may be long."""
+
+    text: str
+    data: str | None
+    original: str | None
+
+
+class ContentOutline(NamedTuple):
+    """All that a deletion, or the import of vectors, needs of a message's content."""
+
+    characters: int
+    text_bytes: int
+    erased: ErasedMessage
+
+
 class MessageState:
     """A message as the fold sees it; it may change the fields after `at_ms`."""
 
     __slots__ = (
         "at_ms",
-        "data",
+        "content",
         "embedding",
         "event",
         "model",
         "ordinal",
-        "original",
+        "outline",
         "private",
         "role",
         "slot",
-        "text",
         "tokens",
         "vectors_index",
     )
@@ -99,14 +114,11 @@ class MessageState:
         slot: int,
         ordinal: int,
         role: Role,
-        text: str,
         tokens: int,
         at_ms: int,
         embedding: EmbeddingCode,
         vectors_index: int = 0,
         model: str | None = None,
-        data: str | None = None,
-        original: str | None = None,
         event: MessageAppended | None = None,
         *,
         private: bool = False,
@@ -114,7 +126,6 @@ class MessageState:
         self.slot = slot
         self.ordinal = ordinal
         self.role = role
-        self.text = text
         self.tokens = tokens
         self.at_ms = at_ms
         self.embedding = embedding
@@ -122,8 +133,10 @@ class MessageState:
         """Log index of the entry that gave its vectors; 0 without."""
         self.model = model
         """The model of its vectors."""
-        self.data = data
-        self.original = original
+        self.content: MessageContent | MessageAppended | None = event
+        """Loaded only for `SessionNeeds.compared_ids`: a batch of short entries may refer to a thousand long messages."""
+        self.outline: ContentOutline | None = None
+        """Loaded in its place for `SessionNeeds.outlined_ids`."""
         self.private = private
         self.event = event
         """Only for a message that this batch appended: the rest of its columns."""

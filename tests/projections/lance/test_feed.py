@@ -424,7 +424,7 @@ async def test_new_vectors_of_a_stored_message_do_not_wait(tmp_path: Path) -> No
 
         await pass_periods(bench, 2)
 
-        assert sorted(each.log_index for each in await bench.store.read_range(0, LOG_END)) == [2, 3]
+        assert sorted(each.log_index for each in (await bench.store.read_range(0, LOG_END))[0]) == [2, 3]
 
 
 async def test_a_refill_does_not_end_before_its_last_rows(tmp_path: Path) -> None:

@@ -14,9 +14,9 @@ import engram
 
 PACKAGE = Path(engram.__file__).parent
 OTHER_DATABASES = ("log/", "disk/", "import_export/importers/", "projections/primary/compaction.py")
-"""Paths whose statements are about other files. Those of `disk/bulk.py` are found where it is called."""
+"""Paths whose statements are about other files. Those of `disk/bulk.py` and `disk/batches.py` are found at their callers."""
 
-BULK_FUNCTIONS = {"insert_rows", "select_by_keys", "update_or_delete_rows"}
+BULK_FUNCTIONS = {"insert_rows", "select_by_keys", "update_or_delete_rows", "fetch_batch"}
 WIDE_COLUMNS = {"tenant", "agent_hash", "collection", "model"}
 """One value of these can be that of all users' rows."""
 
@@ -63,7 +63,7 @@ class Recorder:
     def note(self, connection: sqlite3.Connection, sql: str) -> None:
         sqlite3.Connection.set_progress_handler(connection, self.count_step if self.is_counting else None, 1)
         frame = inspect.currentframe().f_back.f_back
-        while frame.f_code.co_filename.endswith("disk/bulk.py"):
+        while frame.f_code.co_filename.endswith(("disk/bulk.py", "disk/batches.py")):
             frame = frame.f_back
         path = frame.f_code.co_filename.removeprefix(f"{PACKAGE}/")
         function = frame.f_code.co_qualname.split(".<locals>")[0].split(".")[-1]
@@ -77,7 +77,9 @@ def find_call_sites() -> Iterator[tuple[CallSite, str | None]]:
     """Yield each place in the source that runs a statement, with its text; None if that depends on arguments."""
     for file in sorted(PACKAGE.rglob("*.py")):
         path, source = str(file.relative_to(PACKAGE)), file.read_text()
-        if path.startswith(OTHER_DATABASES) or not re.search(r"connection\.execute|engram\.disk\.bulk", source):
+        if path.startswith(OTHER_DATABASES) or not re.search(
+            r"connection\.execute|engram\.disk\.(bulk|batches)", source
+        ):
             continue
         module = importlib.import_module("engram." + path.removesuffix(".py").replace("/", "."))
         for function in ast.walk(ast.parse(source)):
