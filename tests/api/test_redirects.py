@@ -509,7 +509,8 @@ async def test_losing_leadership_during_a_write_sends_no_remote_client_to_loopba
         raise NotLeaderError(2)
 
     node.log.propose = lose  # type: ignore[method-assign,assignment]
-    response = await http.post("/sessions/s1/messages", json=MESSAGE, headers={"Host": "node-1:3000"})
+    headers = {"Host": "node-1:3000"}
+    response = await http.post("/sessions/s1/messages", json=MESSAGE, headers=headers, allow_redirects=False)
 
     assert (response.status, response.headers["Retry-After"]) == (503, "1")
     assert "at 127.0.0.1:3002, which only its own machine reaches" in await response.text()
