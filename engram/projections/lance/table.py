@@ -179,14 +179,21 @@ class LanceTable:
 
         That is `up_to`, unless the rows up to there fill several batches, as those of a deleted user can until they are erased.
         """
-        arrow, rows = self.database.arrow, self.schema.empty_table()
+        parts, size_bytes, end = [], 0, up_to
         for batch in self._scan(None, filter=f"{index_column} > {after} AND {index_column} <= {up_to}").to_batches():
-            rows = arrow.concat_tables([rows, arrow.Table.from_batches([batch], self.schema)])
+            parts.append(batch)
+            size_bytes += batch.nbytes
             # Fragments are not in log order, so the scan goes on after the range was halved.
-            while (halved := _halve_if_large(rows, index_column)) is not None:
-                up_to = min(up_to, halved)
-                rows = rows.filter(arrow.compute.less_equal(rows[index_column], up_to))
-        return rows.filter(arrow.compute.less_equal(rows[index_column], up_to)), up_to
+            while batches.is_full(size_bytes // RANGE_BATCHES) and (middle := _find_middle(parts, index_column)):
+                end = min(end, middle)
+                parts = self._drop_later_rows(parts, index_column, end)
+                size_bytes = sum(part.nbytes for part in parts)
+        if end < up_to:
+            parts = self._drop_later_rows(parts, index_column, end)
+        return self.database.arrow.Table.from_batches(parts, self.schema), end
+
+    def _drop_later_rows(self, parts: Sequence[Any], index_column: str, end: int) -> list[Any]:
+        return [part.filter(self.database.arrow.compute.less_equal(part[index_column], end)) for part in parts]
 
     def select(self, columns: Sequence[str], where: str | None, fragment_ids: Collection[int] | None = None) -> Any:
         """Return some short columns and `_rowid` as an Arrow table; `fragment_ids` limits it to these fragments."""
@@ -337,11 +344,9 @@ def fragment_ids_of(row_ids: Collection[int]) -> set[int]:
     return {row_id >> FRAGMENT_BITS for row_id in row_ids}
 
 
-def _halve_if_large(rows: Any, index_column: str) -> int | None:
-    """Return the log index that ends the first half of the entries in an Arrow table; None if it is small, or has only one entry."""
-    if not batches.is_full(rows.nbytes // RANGE_BATCHES):
-        return None
-    indexes = np.unique(rows[index_column].to_numpy())
+def _find_middle(parts: Sequence[Any], index_column: str) -> int | None:
+    """Return the log index that ends the first half of the entries in some batches of Arrow; None if they have only one entry."""
+    indexes = np.unique(np.concatenate([part[index_column].to_numpy() for part in parts]))
     return int(indexes[len(indexes) // 2 - 1]) if len(indexes) > 1 else None
 
 
