@@ -200,6 +200,7 @@ spec:
             - {name: RAFT_ADVERTISE_ADDR, value: "$(POD_NAME).engram-nodes.engram.svc.cluster.local:9001"}
             - {name: CLUSTER_PEERS, value: "1:engram-0.engram-nodes.engram.svc.cluster.local:9001,2:engram-1.engram-nodes.engram.svc.cluster.local:9001,3:engram-2.engram-nodes.engram.svc.cluster.local:9001"}
             - {name: ENGRAM_DATA_DIR, value: /data/engram}
+            - {name: ENGRAM_ELECTION_MS, value: "1000"}
           ports:
             - {name: http, containerPort: 3000}
             - {name: raft, containerPort: 9001}

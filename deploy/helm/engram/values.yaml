@@ -21,7 +21,9 @@ resources:
 
 # Settings of a node, as docs/settings.md names them. What the chart sets itself cannot be set here: NODE_ID, the addresses and
 # CLUSTER_PEERS.
-settings: {}
+settings:
+  # In 2Gi a member has no frontend processes, so it computes prompts between its heartbeats.
+  ENGRAM_ELECTION_MS: "1000"
 #  EMBEDDER: openai
 #  ENGRAM_HISTORY_DAYS: "90"
 
