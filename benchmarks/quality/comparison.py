@@ -27,7 +27,7 @@ from benchmarks.quality.qa import QaRun
 from benchmarks.quality.report import format_table
 from benchmarks.quality.results import LookUps, QaResult, Verdict
 from benchmarks.quality.run import LONG_AGO, collect_answer, create_progress
-from benchmarks.quality.sources import LOOK_UPS, PROMPT, WHOLE_HISTORY
+from benchmarks.quality.sources import PROMPT, RECALL_WITH_LOOK_UPS, WHOLE_HISTORY
 from benchmarks.recall.plain_contexts import PlainChatContexts
 from benchmarks.recall.prompt_client import PromptClient
 from benchmarks.recall.public_histories import choose_request_time
@@ -68,7 +68,7 @@ class ComparisonRun(QaRun):
             for question in set(questions).intersection(haystack.questions):
                 tokens = whole_tokens if question.kind == WHOLE_HISTORY else ESTIMATED_PROMPT_TOKENS
                 usage += cost.estimate_answers([question], tokens)
-                if question.kind == LOOK_UPS:
+                if question.kind in RECALL_WITH_LOOK_UPS:
                     usage += cost.estimate_answers([question], tokens + ESTIMATED_LOOK_UP_TOKENS)
         return usage
 
@@ -89,10 +89,10 @@ class ComparisonRun(QaRun):
                             self._results.flush()
 
     def _ask(self, model: ChatModel, history: "_History", question: BenchmarkQuestion) -> QaResult:
-        if question.kind != LOOK_UPS:
+        if question.kind not in RECALL_WITH_LOOK_UPS:
             turn = history.build_turn(question.kind, question.text)
             return collect_answer(partial(self._answer_turn, model), question, turn, context_ms=0)
-        loop = history.create_loop()
+        loop = history.create_loop(RECALL_WITH_LOOK_UPS[question.kind])
         result = collect_answer(partial(self._answer_with_look_ups, model, loop), question, "", context_ms=0)
         result.look_ups = loop.look_ups
         return result
@@ -119,8 +119,9 @@ class ComparisonRun(QaRun):
             f"- Prompts and answers: `{self._results.path.name}`",
         ]
         for source in self._sources:
-            if source == LOOK_UPS:
-                lines += self._describe_look_ups([row.look_ups for row in rows if isinstance(row.look_ups, LookUps)])
+            if source in RECALL_WITH_LOOK_UPS:
+                loops = [row.look_ups for row in rows if row.question_type == source]
+                lines += self._describe_look_ups(source, [each for each in loops if isinstance(each, LookUps)])
             else:
                 tokens = self._tokens.count_all([row.context for row in rows if row.question_type == source])
                 lines.append(f"- Mean tokens, {source}: {fmean(tokens):.0f}")
@@ -138,13 +139,13 @@ class ComparisonRun(QaRun):
         cells = [[kind, *(means.get((kind, source), "none") for source in self._sources)] for kind in kinds]
         return format_table(("kind", *self._sources), cells)
 
-    def _describe_look_ups(self, loops: Sequence[LookUps]) -> list[str]:
+    def _describe_look_ups(self, source: str, loops: Sequence[LookUps]) -> list[str]:
         # The other sources are counted without the instructions, too.
         tokens = [[each - self._tokens.count(SYSTEM) for each in loop.prompt_tokens] for loop in loops]
         once, summed = fmean(each[-1] for each in tokens), fmean(map(sum, tokens))
         calls = [loop.calls for loop in loops if loop.calls]
         return [
-            f"- Mean tokens, {LOOK_UPS}: {once:.0f} in the last call of the model, {summed:.0f} in all calls",
+            f"- Mean tokens, {source}: {once:.0f} in the last call of the model, {summed:.0f} in all calls",
             f"- Look-ups: {sum(calls)}, for {len(calls)} of {len(loops)} questions; calls of the model: {sum(map(len, tokens))}",
         ]
 
@@ -172,9 +173,9 @@ class _History:
         self._plain = PlainChatContexts(roles, texts, tokens.count_all(self._lines), list(self._model.embed(texts)))
         client.wait_for_vectors()
 
-    def create_loop(self) -> LookUpLoop:
+    def create_loop(self, recall: str) -> LookUpLoop:
         """Return the loop for one question of this user."""
-        return LookUpLoop(self._client, self._user_id, self._now, SYSTEM)
+        return LookUpLoop(self._client, self._user_id, self._now, SYSTEM, recall)
 
     def build_turn(self, source: str, question: str) -> str:
         """Return the user's turn: what a source has for a question, and the question."""

@@ -20,9 +20,9 @@ Completer = Callable[[Mapping[str, Any]], Reply]
 class LookUpLoop:
     """Asks one question in a new chat of a user. `look_ups` has what happened, also after a failure."""
 
-    def __init__(self, client: PromptClient, user_id: str, now: datetime, system: str) -> None:
+    def __init__(self, client: PromptClient, user_id: str, now: datetime, system: str, recall: str) -> None:
         self.look_ups = LookUps()
-        self._client, self._user_id, self._now, self._system = client, user_id, now, system
+        self._client, self._user_id, self._now, self._options = client, user_id, now, {"system": system, "recall": recall}
 
     def answer(self, question: str, complete: Completer) -> str:
         """Return the model's answer. The node's limit of look-ups ends the loop.
@@ -32,7 +32,7 @@ class LookUpLoop:
         """
         with self._client.open_chat(self._user_id, self._now, [{"role": "user", "content": question}]) as session_id:
             while True:
-                response, _ = self._client.fetch_prompt(session_id, self._now, system=self._system, memory_tool=True)
+                response, _ = self._client.fetch_prompt(session_id, self._now, memory_tool=True, **self._options)
                 arguments = response["arguments"]
                 self.look_ups.messages = arguments["messages"]
                 self.look_ups.prompt_tokens.append(response["tokens"])

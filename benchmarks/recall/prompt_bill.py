@@ -3,8 +3,10 @@
     python -m benchmarks.recall.prompt_bill    four minutes; needs `make data`; writes nothing
 
 The chats are LongMemEval's. No model is called: the bill is that of the input, in tokens at the full price, if no cache expires.
+So `tool, strict` has the definition of the tool, but no look-up.
 """
 
+import json
 import os
 import sys
 import tempfile
@@ -105,11 +107,15 @@ def _play(user: User, exchanges: Sequence[Exchange]) -> Mapping[str, float]:
         requests["Anthropic"].append(
             _encode([{"role": "system", "content": anthropic["system"]}, *anthropic["messages"]])
         )
+        strict = user.prompt(memory_tool=True, recall="strict")
+        requests["tool, strict"].append(
+            _encode([{"role": "tools", "content": json.dumps(strict["tools"])}, *strict["messages"]])
+        )
         user.add(answer, role="assistant")
         whole.append({"role": "assistant", "content": answer})
     return {
         **{f"{name}, sent": fmean(len(each.tokens) for each in requests[name]) for name in ("chat_context", "prompt")},
-        **{name: fmean(bill_by_prefix(requests[name])) for name in ("whole chat", "chat_context", "prompt")},
+        **{name: fmean(bill_by_prefix(requests[name])) for name in ("whole chat", "chat_context", "prompt", "tool, strict")},
         **{f"prompt, {name}'s markers": fmean(bill_by_markers(requests[name])) for name in ("OpenAI", "Anthropic")},
         "first turn, sent": len(requests["prompt"][0].tokens),
     }

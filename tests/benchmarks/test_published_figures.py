@@ -1,4 +1,4 @@
-"""The README's figures compare like with like."""
+"""The published figures compare like with like."""
 
 import json
 from itertools import groupby

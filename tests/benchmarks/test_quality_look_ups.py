@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from benchmarks import locomo_engram
-from benchmarks.quality.sources import LOOK_UPS, PROMPT
+from benchmarks.quality.sources import LOOK_UPS, PROMPT, STRICT_LOOK_UPS
 from tests.benchmarks import quality_sets
 from tests.chat_apis.rules import RefusedError, check_openai
 from tests.chat_apis.server import ModelServer
@@ -36,7 +36,7 @@ def look_up_once(request):
     return {"content": "a greyhound" if "I adopted a greyhound" in last["content"] else "I don't know"}
 
 
-def compare(folder: Path, reply_in_loop):
+def compare(folder: Path, reply_in_loop, *options):
     """Ask the question twice, of a server that refuses `temperature`. Return the exit code, the loop's rows, and the report."""
 
     def respond(request):
@@ -62,7 +62,7 @@ def compare(folder: Path, reply_in_loop):
         argv = [
             *("--dataset", str(quality_sets.write_json(folder / "data.json", [entry])), "--output-dir", str(folder)),
             *("--engram-url", f"http://127.0.0.1:{find_free_port()}", "--start-engram", "--llm-base-url", model.url),
-            *("--mode", "qa", "--compare", "--judge", "--yes"),
+            *("--mode", "qa", "--compare", "--judge", "--yes", *options),
         ]
         code = locomo_engram.main(argv)
     rows = json.loads((folder / "locomo_qa_details.json").read_text())
@@ -79,6 +79,14 @@ def test_a_look_up_is_answered_judged_and_counted_and_leaves_nothing_for_the_nex
     assert metrics["ledger"]["usage"]["answers"]["calls"] == 10
     assert once < summed < 2 * once
     assert first["look_ups"] == second["look_ups"]
+
+
+def test_strict_recall_with_look_ups_is_a_source_of_its_own_with_fewer_tokens(tmp_path: Path) -> None:
+    code, _, report = compare(tmp_path, look_up_once, "--sources", LOOK_UPS, STRICT_LOOK_UPS)
+
+    tokens = dict(re.findall(r"Mean tokens, (.*): (\d+) in the last call", report))
+    assert code == 0
+    assert int(tokens[STRICT_LOOK_UPS]) < int(tokens[LOOK_UPS])
 
 
 @pytest.mark.parametrize("name", ["search_memory", "search_web"])
