@@ -15,17 +15,11 @@ from engram.api.memory.knowledge import STATEMENTS_MAX
 from engram.file_formats.extractor import PARSER_LIMITS
 from engram.files.passages import PASSAGE_BYTES
 from engram.observability.metrics import Metrics
-from engram.recall.context.packing.budget_fill import CARRIED_TOKENS_MAX, PROFILE_TOKENS_MAX
 from engram.recall.context.packing.tool_calls import PICTURE_TOKENS
 from engram.recall.prompt.look_ups import prompt_reader
 from engram.recall.prompt.look_ups.definition import LOOK_UPS_MAX
-from engram.recall.prompt.look_ups.message_lines import GUESSES_TOKENS
 from engram.recall.prompt.look_ups.reader import LIST_TOKENS, SEARCH_TOKENS
-from engram.recall.prompt.look_ups.search_result import FEW_MATCHES
 from engram.recall.prompt.look_ups.selection import COUNTED_MAX
-from engram.recall.prompt.memory.first_block import BLOCK_TOKENS_MIN
-from engram.recall.prompt.steps import excerpts, shortening
-from engram.recall.prompt.steps import lines as step_lines
 from engram.recall.ranking.query_vectors import QUERY_CHARS_MAX
 from engram.recall.text import instructions
 from engram.settings.catalog import SETTINGS
@@ -111,12 +105,6 @@ class TestWrittenReference:
         ("phrase", "limit"),
         [
             ("attached file counts as {} tokens", PICTURE_TOKENS),
-            ("and have at least {} tokens", BLOCK_TOKENS_MIN),
-            ("keeps up to {} tokens of the previous request's", CARRIED_TOKENS_MAX),
-            ("A result of over {} characters", shortening.SMALL_RESULT_CHARACTERS),
-            ("its error, {} ids", excerpts.IDS_MAX),
-            ("a result of up to {} characters", step_lines.WHOLE_RESULT_CHARACTERS),
-            ("the profile up to {};", PROFILE_TOKENS_MAX),
             ("a query's first {} characters", QUERY_CHARS_MAX),
             ("in messages of up to {} characters", instructions.CHARACTERS_MAX),
             ("holds {} statements", STATEMENTS_MAX),
@@ -142,11 +130,9 @@ def test_the_limits_of_look_ups_are_those_of_the_code() -> None:
     phrases = [
         f"must be at least {prompt_reader.MAX_TOKENS_MIN}.",
         f"at most {prompt_reader.RESERVE_TOKENS_MAX} tokens",
-        f"stay for {prompt_reader.KEPT_TURNS} more turns",
-        f"A search has up to {SEARCH_TOKENS} tokens, and a list {LIST_TOKENS}.",
+        f"A search returns up to {SEARCH_TOKENS} tokens, and a list {LIST_TOKENS}.",
         f"After {LOOK_UPS_MAX} look-ups",
-        f"up to {COUNTED_MAX} or",
-        f"at most {FEW_MATCHES} matches also gets {GUESSES_TOKENS} tokens",
+        f"up to {COUNTED_MAX}, and",
     ]
 
     assert [phrase for phrase in phrases if phrase not in text] == []

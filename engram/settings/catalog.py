@@ -364,7 +364,7 @@ MASK_CODES = Setting(
     parsers.choice_parser(BOOLEAN_VALUES),
     group=Group.MEMORY,
     default_text="`false`",
-    description="Also [masks](privacy.md#without-the-mark) what only looks like a code in memories that have little to do with the "
+    description="Also [masks](privacy.md#secrets-in-ordinary-messages) what only looks like a code in memories that have little to do with the "
     "question. Fewer secrets reach the model, and fewer part numbers, ports and formulas.",
 )
 SESSION_DAYS = Setting(

@@ -121,7 +121,7 @@ def test_the_contract_has_every_route(user):
 
 def test_the_manual_lists_every_rule_that_explain_can_name():
     page = (PROJECT / "docs" / "rules.md").read_text(encoding="utf-8")
-    section = page.split("### Admission")[1].split("###")[0]
+    section = page.split("### Why a message is withheld")[1].split("###")[0]
     only_adding = {"exchange", "plea"}
 
     cells = [line.split("|")[1] for line in section.splitlines() if line.startswith("| `")]

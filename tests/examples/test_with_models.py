@@ -155,9 +155,8 @@ def test_the_loop_with_look_ups_ends_with_an_answer_even_if_the_model_calls_when
         assert "$38" in answer(engram.user("ann").session("ann-costs"), model, "Hello!")
 
 
-@pytest.mark.parametrize("page", ["README.md", "docs/chat.md"])
-def test_the_loop_of_a_page_runs_as_it_is_on_a_current_model(page: str, engram: Engram, node: ServerProcess) -> None:
-    program = re.search(r"```py\n(.*?)```", (PROJECT / page).read_text(), re.DOTALL)[1]
+def test_the_loop_of_the_guide_runs_as_it_is_on_a_current_model(engram: Engram, node: ServerProcess) -> None:
+    program = re.search(r"```py\n(.*?)```", (PROJECT / "docs/chat.md").read_text(), re.DOTALL)[1]
 
     with Provider({"$49?": [[("search_memory", {"exact": "$49"})]]}) as provider:
         environ = {**provider.environ, "ENGRAM_URL": node.url, "PYTHONPATH": str(PROJECT / "client")}

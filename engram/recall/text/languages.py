@@ -4,6 +4,9 @@ The language of a text is not given, and not stored. A text is taken for the lan
 has most of the commonest words, if those are more than it has of English. What is also an English word does not count,
 so that an English text is hardly ever taken for another. A short text in another language may still be taken for English, so messages are
 indexed with both forms of their words.
+
+Besides the languages that docs/rules.md lists, regular word forms match in Arabic, Belarusian, Bulgarian, Czech, Hebrew, Macedonian, Persian,
+Polish and Ukrainian. Burmese, Chinese, Japanese, Khmer, Korean, Lao and Thai match by pairs of characters, and other languages by exact words.
 """
 
 from collections.abc import Collection, Mapping

@@ -1,6 +1,6 @@
 """The rules of admission, in their order, and the kinds of line that each covers. Pure.
 
-Besides relevance and the budget, only these rules keep something out of a context. docs/rules.md#admission describes
+Besides relevance and the budget, only these rules keep something out of a context. docs/rules.md#why-a-message-is-withheld describes
 those that withhold or change a line, which `explain` names. Two more add lines: `exchange` adds the other part of an
 exchange, and `plea` a request not to mention the line's subject.
 
