@@ -85,7 +85,7 @@ class ServerProcess:
         self._python = str(python or sys.executable)
         self._environ = {**({} if python else local_node_environ()), **(environ or {})}
         sources = self._environ.get("PYTHONPATH", "").split(os.pathsep)
-        has_recall_model = any(Path(each, "engram/recall/recall_model.py").exists() for each in sources)
+        has_recall_model = any(Path(each, "engram/recall/models/recall_model.py").exists() for each in sources)
         if not has_recall_model and "ENGRAM_RECALL_MODEL" not in (environ or {}):
             self._environ.pop("ENGRAM_RECALL_MODEL", None)  # an early version would refuse the name
         self._process: subprocess.Popen[bytes] | ForkedProcess | None = None

@@ -22,7 +22,12 @@ class LookUpLoop:
 
     def __init__(self, client: PromptClient, user_id: str, now: datetime, system: str, recall: str) -> None:
         self.look_ups = LookUps()
-        self._client, self._user_id, self._now, self._options = client, user_id, now, {"system": system, "recall": recall}
+        self._client, self._user_id, self._now, self._options = (
+            client,
+            user_id,
+            now,
+            {"system": system, "recall": recall},
+        )
 
     def answer(self, question: str, complete: Completer) -> str:
         """Return the model's answer. The node's limit of look-ups ends the loop.

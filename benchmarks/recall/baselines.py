@@ -30,7 +30,7 @@ from engram.inference.tokens import TokenCounter
 from engram.observability.metrics import Metrics
 from engram.recall.context.reader import ContextReader
 from engram.recall.context.request import ContextOwner, ContextRequest, RecallMode
-from engram.recall.search import NO_DEPENDENCIES, Searcher
+from engram.recall.search.searcher import NO_DEPENDENCIES, Searcher
 from tools.public_data import CONVERSATIONS_DIR, HOW_TO_DOWNLOAD
 
 METHODS: Final = (*plain_contexts.METHODS, *get_args(RecallMode))

@@ -55,8 +55,8 @@ from engram.recall.context.layout.render import indent_continuation_lines
 from engram.recall.context.packing.response import Context
 from engram.recall.context.reader import ContextReader
 from engram.recall.context.request import ContextRequest
-from engram.recall.search import NO_DEPENDENCIES, Searcher
-from engram.recall.search_types import SearchRequest
+from engram.recall.hits.search_types import SearchRequest
+from engram.recall.search.searcher import NO_DEPENDENCIES, Searcher
 from tools.public_data import CONVERSATIONS_DIR, HOW_TO_DOWNLOAD
 
 RESULTS = Path(__file__).parents[1] / "results"

@@ -115,7 +115,10 @@ def _play(user: User, exchanges: Sequence[Exchange]) -> Mapping[str, float]:
         whole.append({"role": "assistant", "content": answer})
     return {
         **{f"{name}, sent": fmean(len(each.tokens) for each in requests[name]) for name in ("chat_context", "prompt")},
-        **{name: fmean(bill_by_prefix(requests[name])) for name in ("whole chat", "chat_context", "prompt", "tool, strict")},
+        **{
+            name: fmean(bill_by_prefix(requests[name]))
+            for name in ("whole chat", "chat_context", "prompt", "tool, strict")
+        },
         **{f"prompt, {name}'s markers": fmean(bill_by_markers(requests[name])) for name in ("OpenAI", "Anthropic")},
         "first turn, sent": len(requests["prompt"][0].tokens),
     }

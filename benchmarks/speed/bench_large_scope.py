@@ -33,10 +33,10 @@ from engram.observability.metrics import Metrics
 from engram.projections.lance.feed import FeedOptions, LanceFeed, rebuild
 from engram.projections.lance.store import LanceStore
 from engram.projections.primary.store import PrimaryStore
+from engram.recall.hits.search_types import SearchRequest, SearchResult
 from engram.recall.index.persistence import IndexPersister
-from engram.recall.scope_pruning import SCOPE_ROWS_MAX
-from engram.recall.search import NO_DEPENDENCIES, Searcher
-from engram.recall.search_types import SearchRequest, SearchResult
+from engram.recall.scope.pruning import SCOPE_ROWS_MAX
+from engram.recall.search.searcher import NO_DEPENDENCIES, Searcher
 from engram.util.clock import SystemClock
 
 RESULTS = Path(__file__).parents[1] / "results"

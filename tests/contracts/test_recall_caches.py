@@ -14,23 +14,23 @@ from engram.events import MessageAppended, RecallVectorsAdded, RecordPut, Sessio
 from engram.files.records import FileContent, build_file_drafts
 from engram.projections.primary.cache import ReadCache
 from engram.projections.state_machine.state import PRESENT
-from engram.recall.caches import RecallCache
 from engram.recall.context.selection import exchanges
 from engram.recall.documents.search import DocumentSearcher, DocumentSearchRequest
 from engram.recall.files import cache as file_cache
 from engram.recall.files.cache import FileIndexCache
+from engram.recall.hits.search_types import Line, SearchRequest, SessionLines
 from engram.recall.index.cache import IndexCache
+from engram.recall.index.recall_cache import RecallCache
 from engram.recall.index.segment_cache import SegmentCache
-from engram.recall.key_cache import KeyIndexCache
 from engram.recall.lines.index import LineIndexCache
+from engram.recall.models.recall_model import RecallModels
 from engram.recall.prompt.look_ups import prompt_reader
 from engram.recall.ranking.metadata_cache import LabelCache
 from engram.recall.ranking.search_keys import MessageKeys, SearchKey
 from engram.recall.ranking.top_hits import RankResult
-from engram.recall.ranking_cache import Ranking, RankingCache
-from engram.recall.recall_model import RecallModels
-from engram.recall.scope_pruning import PrunedScope
-from engram.recall.search_types import Line, SearchRequest, SessionLines
+from engram.recall.scope.pruning import PrunedScope
+from engram.recall.search.key_cache import KeyIndexCache
+from engram.recall.search.ranking_cache import Ranking, RankingCache
 from engram.recall.text.text_cache import TEXT_CACHES, TextScope, cache_by_text, enter_text_scope
 from tests.api.node import running_node
 from tests.deadlines import DEADLINE_S

@@ -81,7 +81,7 @@ MUTANTS = (
     Mutant(
         "erasure-cache-keeps-build",
         "a value that was built across a deletion is cached",
-        "engram/recall/caches.py",
+        "engram/recall/index/recall_cache.py",
         "self._builds.get(key) is build",
         "True",
         (_CACHES,),

@@ -6,7 +6,7 @@ MUTANTS = (
     Mutant(
         "ranking-cache-ignores-request",
         "a prompt gets the ranking of one with other options",
-        "engram/recall/ranking_cache.py",
+        "engram/recall/search/ranking_cache.py",
         "request._replace(selector=None, preloaded_messages={}, keys=None, matches_only=False)",
         "request.query",
         ("tests/property/test_ranking_cache.py",),
@@ -230,7 +230,7 @@ MUTANTS = (
     Mutant(
         "ranking-cache-keeps-degraded",
         "a turn keeps the ranking of a moment without its embedder",
-        "engram/recall/ranking_cache.py",
+        "engram/recall/search/ranking_cache.py",
         "if not ranking.degraded:",
         "if True:",
         ("tests/property/test_ranking_cache.py",),

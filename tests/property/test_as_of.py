@@ -27,11 +27,11 @@ from engram.projections.as_of.reads import PastReads
 from engram.projections.eraser import Eraser
 from engram.projections.primary.rows import FactRow, MessageRow, SessionRow, SummaryRow
 from engram.projections.primary.store import PrimaryStore
-from engram.recall.as_of import AsOfReader
 from engram.recall.context.reader import ContextReader
 from engram.recall.context.request import ContextRequest
-from engram.recall.search import NO_DEPENDENCIES, Searcher
-from engram.recall.search_types import SearchRequest
+from engram.recall.hits.search_types import SearchRequest
+from engram.recall.past.as_of import AsOfReader
+from engram.recall.search.searcher import NO_DEPENDENCIES, Searcher
 from tests.api.node import Letters, Words
 from tests.projections.histories import (
     MemoryLog,

@@ -21,7 +21,7 @@ from engram.recall.context.layout.render import (
 from engram.recall.context.packing.candidates import ContextCandidates, split_into_exchanges
 from engram.recall.context.packing.packing import PackedContext, pack_context
 from engram.recall.context.recent_messages import find_last_user_messages
-from engram.recall.search_types import SearchHit
+from engram.recall.hits.search_types import SearchHit
 from tests.recall.rows import DAY_MS, NOON_MS, TOKENS, fact, list_sections, message, section_pieces, session, summary
 
 NASTY = [

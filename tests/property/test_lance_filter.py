@@ -15,8 +15,8 @@ from engram.projections.lance.lazy_import import import_lance
 from engram.projections.lance.rows import build_schema, to_arrow_table
 from engram.projections.lance.table import Database, LanceTable
 from engram.projections.primary.rows import EmbeddingSpace
-from engram.recall.lance_filter import build_filter_sql
 from engram.recall.ranking.filters import AllOf, AnyOf, Comparison, MessageLabels, Negation, build_row_mask
+from engram.recall.scope.lance_filter import build_filter_sql
 from engram.session_ids import home_session_id, is_client_session
 from tests.projections.embedded import AT_MS, DIMENSION, MODEL, row
 

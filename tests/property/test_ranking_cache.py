@@ -12,12 +12,12 @@ import pytest
 
 from engram.api.app import build_application
 from engram.api.server import HttpServer
-from engram.recall import search
-from engram.recall.as_of import AsOfReader
+from engram.recall.hits.search_types import SearchRequest
+from engram.recall.past.as_of import AsOfReader
 from engram.recall.ranking.top_hits import RankResult, rank_scope
-from engram.recall.ranking_cache import Ranking, RankingCache
-from engram.recall.scope_pruning import PrunedScope
-from engram.recall.search_types import SearchRequest
+from engram.recall.scope.pruning import PrunedScope
+from engram.recall.search import searcher as search
+from engram.recall.search.ranking_cache import Ranking, RankingCache
 from engram.util.clock import DAY_MS
 from tests.api.node import NOW_MS, Words, running_node
 from tests.client.prompts import DOINGS, PADDING, THINGS

@@ -8,14 +8,14 @@ from pathlib import Path
 
 import pytest
 
-import engram.recall.scope_pruning
+import engram.recall.scope.pruning
 from engram.api.services import NodeServices
 from engram.observability.metrics import Metrics
 from engram.projections.lance.feed import LanceFeed
 from engram.projections.lance.store import LanceStore
 from engram.projections.primary.queries import NO_LIMIT
 from engram.recall.context.reader import ContextReader
-from engram.recall.search import NO_DEPENDENCIES, Searcher
+from engram.recall.search.searcher import NO_DEPENDENCIES, Searcher
 from engram.util.clock import SystemClock
 from tests.api.node import Letters, Node, Words
 from tests.cluster.waiting import wait_until
@@ -110,7 +110,7 @@ def _add_message_request(session_id: str, item: str, text: str) -> ApiRequest:
 
 @pytest.mark.node
 async def test_lancedb_session_selection_ignores_other_tenants(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(engram.recall.scope_pruning, "NEAREST_ROWS", 4)
+    monkeypatch.setattr(engram.recall.scope.pruning, "NEAREST_ROWS", 4)
     query, needle, hay = "oil and ice", "oil and ice, and a cat", "the boat sails"
     steps: list[Step] = [
         (True, _add_message_request("s1", f"i{position}", text))

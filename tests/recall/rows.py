@@ -11,7 +11,7 @@ from engram.recall.context.layout.response_items import ContextPiece
 from engram.recall.context.layout.sections import ListSection, SectionName
 from engram.recall.context.packing.candidates import ContextCandidates
 from engram.recall.context.packing.packing import PackedContext
-from engram.recall.search_types import SearchHit
+from engram.recall.hits.search_types import SearchHit
 
 TOKENS = TokenCounter()
 

@@ -7,8 +7,8 @@ from collections.abc import Awaitable, Callable
 import pytest
 
 from engram.projections.primary.rows import LabelRow
+from engram.recall.hits.search_types import SearchRequest
 from engram.recall.ranking.metadata_cache import LabelCache
-from engram.recall.search_types import SearchRequest
 from tests.recall.conversation import MemoryReads
 from tests.recall.test_search import CompassEmbedder, open_searcher
 

@@ -7,10 +7,10 @@ import pytest
 from engram.events import RECALL_VECTOR_BYTES
 from engram.inference.pretrained.recall_model import RECALL_MODELS, load_recall_model
 from engram.observability.metrics import Metrics
-from engram.recall import question_cache
-from engram.recall.question_cache import QuestionCache, build_question_key
+from engram.recall.models import question_cache
+from engram.recall.models.question_cache import QuestionCache, build_question_key
+from engram.recall.models.recall_model import RecallModel
 from engram.recall.ranking import query_vectors
-from engram.recall.recall_model import RecallModel
 from tests.deadlines import DEADLINE_S
 from tests.inference.pretrained.hub import require_model
 

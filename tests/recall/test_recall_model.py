@@ -9,7 +9,7 @@ from engram.events import RECALL_VECTOR_BYTES, RecallVectorsAdded
 from engram.observability.metrics import Metrics
 from engram.projections.as_of.reads import PastReads
 from engram.projections.primary.recall_vectors import read_message_vectors
-from engram.recall.recall_model import RecallModels
+from engram.recall.models.recall_model import RecallModels
 from tests.projections.histories import MemoryLog, appended, deleted, open_store
 
 

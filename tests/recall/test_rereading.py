@@ -6,9 +6,9 @@ from collections.abc import Sequence
 import pytest
 
 from engram.errors import UnavailableError
+from engram.recall.hits.search_types import SearchRequest, SearchResult
 from engram.recall.ranking import rerank
 from engram.recall.ranking.rerank import PASSAGE_BYTES, RERANKED_HITS, logit_to_lift, select_best_passage
-from engram.recall.search_types import SearchRequest, SearchResult
 from engram.recall.text.terms import extract_query_terms
 from tests.recall import conversation
 from tests.recall.conversation import MemoryReads

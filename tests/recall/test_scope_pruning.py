@@ -23,11 +23,11 @@ from engram.projections.lance.store import LanceStore
 from engram.projections.primary.rows import EmbeddingSpace, SessionRow
 from engram.projections.primary.store import PrimaryStore
 from engram.projections.primary.wide_scope import CHOSEN_SESSIONS, SCOPE_SESSIONS_MAX
-from engram.recall.lance_filter import build_filter_sql
+from engram.recall.hits.search_types import SearchRequest, SearchResult
 from engram.recall.ranking.filters import Comparison
-from engram.recall.scope_pruning import NEAREST_ROWS, PruningQuery, ScopePruner, has_many_users
-from engram.recall.search import NO_DEPENDENCIES, Searcher
-from engram.recall.search_types import SearchRequest, SearchResult
+from engram.recall.scope.lance_filter import build_filter_sql
+from engram.recall.scope.pruning import NEAREST_ROWS, PruningQuery, ScopePruner, has_many_users
+from engram.recall.search.searcher import NO_DEPENDENCIES, Searcher
 from engram.util.clock import SystemClock
 from tests.projections.embedded import Rows
 from tests.recall import rows

@@ -10,9 +10,9 @@ import pytest
 
 from engram.inference.embedder import EmbedderError, LocalEmbedder, RemoteEmbedder
 from engram.observability.metrics import Metrics
+from engram.recall.hits.search_types import SearchRequest, SearchResult
 from engram.recall.ranking import query_vectors as searching
-from engram.recall.search import NO_DEPENDENCIES, SMALL_QUERY_CHARACTERS, Searcher
-from engram.recall.search_types import SearchRequest, SearchResult
+from engram.recall.search.searcher import NO_DEPENDENCIES, SMALL_QUERY_CHARACTERS, Searcher
 from tests.recall.conversation import DAY_MS, START_MS, MemoryReads
 
 Vector = npt.NDArray[np.float32]

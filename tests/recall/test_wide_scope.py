@@ -21,12 +21,12 @@ from engram.projections.lance.feed import FeedOptions, LanceFeed
 from engram.projections.lance.line_feed import LineFeed
 from engram.projections.lance.store import LanceStore
 from engram.projections.primary import wide_scope
-from engram.recall import scope_pruning
-from engram.recall.as_of import AsOfReader
 from engram.recall.context.reader import ContextReader
 from engram.recall.lines import pruning as line_pruning
 from engram.recall.lines.lance_rows import LINE_EMBEDDER
-from engram.recall.search import NO_DEPENDENCIES, Searcher
+from engram.recall.past.as_of import AsOfReader
+from engram.recall.scope import pruning as scope_pruning
+from engram.recall.search.searcher import NO_DEPENDENCIES, Searcher
 from engram.util.clock import SystemClock
 from tests.api.auth.keyed import KeyedClient
 from tests.api.node import NOW_MS, Letters, Node, Words, running_node

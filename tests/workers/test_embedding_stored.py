@@ -15,7 +15,7 @@ from engram.projections.primary.store import PrimaryStore
 from engram.recall.context.packing.response import Context
 from engram.recall.context.reader import ContextReader
 from engram.recall.context.request import ContextRequest
-from engram.recall.search import NO_DEPENDENCIES, Searcher
+from engram.recall.search.searcher import NO_DEPENDENCIES, Searcher
 from engram.workers.embedding.reembedding import ReembedResult, reembed
 from engram.workers.embedding.worker import EmbeddingWorker
 from tests.fake_openai import FakeOpenAI

@@ -28,11 +28,11 @@ from engram.api.schemas.record_versions import (
 from engram.api.schemas.resources import Counts, FactView, LogIndex, VisibilityName
 from engram.api.schemas.views import view_fact, view_message, view_session
 from engram.errors import InvalidError, NotFoundError
-from engram.recall.as_of import AsOfServices
 from engram.recall.context.layout.sections import SectionName
 from engram.recall.context.packing.response import Context
 from engram.recall.context.request import ContextOwner, ContextRequest, RecallMode
-from engram.recall.diff import SessionDiff
+from engram.recall.past.as_of import AsOfServices
+from engram.recall.past.diff import SessionDiff
 from engram.session_ids import is_client_session, is_home_session
 
 _DEFAULT_CONTEXT_QUERY = SessionContextQuery()

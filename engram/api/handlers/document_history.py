@@ -17,7 +17,7 @@ from engram.api.schemas.events import EventHistory
 from engram.api.schemas.resources import LogIndex
 from engram.errors import InvalidError
 from engram.limits import check_namespace
-from engram.recall.diff import DocumentChange, DocumentsDiff
+from engram.recall.past.diff import DocumentChange, DocumentsDiff
 from engram.session_ids import namespace_session_id, parse_namespace_labels
 
 DocumentValue = dict[str, Any]

@@ -33,9 +33,9 @@ from engram.projections.primary.rows import SessionRow
 from engram.recall.context.layout.passage_extraction import PassageFinder
 from engram.recall.context.request import ContextOwner, Scope
 from engram.recall.files.selection import FileScope
+from engram.recall.hits.search_types import MemoryKind, Passage, SearchHit, SearchRequest
 from engram.recall.ranking.filters import Condition, needs_labels
 from engram.recall.ranking.query_vectors import QUERY_CHARS_MAX
-from engram.recall.search_types import MemoryKind, Passage, SearchHit, SearchRequest
 from engram.recall.text.times.parsing import may_mention_time
 
 RECENT_MESSAGES = 20

@@ -12,7 +12,7 @@ import logging
 from collections.abc import Sequence
 from typing import Final
 
-from engram.recall.caches import RecallCaches
+from engram.recall.index.recall_cache import RecallCaches
 from engram.util.allocator import trim_memory
 
 REBALANCE_INTERVAL_S: Final = 0.5

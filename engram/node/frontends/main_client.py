@@ -37,7 +37,7 @@ from engram.projections.primary.reads import PrimaryReads
 from engram.projections.primary.rows import SessionName
 from engram.projections.redis.layout import RedisState
 from engram.recall.index.builtin_vectors import BUILTIN_SPACE
-from engram.recall.question_cache import CLAIM_S, Claim, QuestionKey
+from engram.recall.models.question_cache import CLAIM_S, Claim, QuestionKey
 from engram.recall.ranking.query_vectors import (
     FAILED_REMOTE_EMBEDDINGS,
     QUERY_CHARS_MAX,

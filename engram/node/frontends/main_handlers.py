@@ -20,7 +20,7 @@ from engram.projections.primary.file_indexes import FileIndexBlob
 from engram.projections.primary.rows import RecallBlob
 from engram.projections.redis.reader import FeedState
 from engram.recall.ranking.query_vectors import RemoteEmbeddings
-from engram.recall.scope_pruning import NearestNeighbourSearch
+from engram.recall.scope.pruning import NearestNeighbourSearch
 from engram.writes.recorder import Receipt, Recorder
 
 

@@ -20,8 +20,8 @@ from engram.recall.context.message_recall import Recall
 from engram.recall.context.packing.candidates import REPORTED_HITS_MAX, ContextCandidates, Repeats, take_top_hits
 from engram.recall.context.selection.guess_groups import Guess, cut_guess, group_guesses, take_guesses
 from engram.recall.context.selection.memories import is_uninformative
+from engram.recall.hits.search_types import SearchHit
 from engram.recall.ranking.candidates import Selection
-from engram.recall.search_types import SearchHit
 
 UNREPORTED_RULES: Final = frozenset({"excluded", "listed_wish"})
 """The caller has what these withhold."""

@@ -15,8 +15,8 @@ from engram.recall.context.kinds.noted_messages import NotedMessages
 from engram.recall.context.layout.reply_remarks import read_short_link
 from engram.recall.context.selection.exchanges import group_partners
 from engram.recall.context.threads import run_on_messages
+from engram.recall.hits.search_types import PleaHit, SearchHit, SearchResult
 from engram.recall.ranking.scope_rows import IS_LINKED
-from engram.recall.search_types import PleaHit, SearchHit, SearchResult
 
 
 async def read_evidence(

@@ -16,7 +16,7 @@ from engram.observability.analysis_failures import log_analysis_failure
 from engram.projections.primary.rows import MessageKey, MessageRow, message_key
 from engram.recall.context.packing.response import Context
 from engram.recall.context.request import ContextRequest, QuerySource
-from engram.recall.search_types import SearchHit, SearchResult, StandingMessages
+from engram.recall.hits.search_types import SearchHit, SearchResult, StandingMessages
 
 T = TypeVar("T")
 

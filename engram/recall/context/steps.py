@@ -40,9 +40,9 @@ from engram.recall.context.packing.response import (
 from engram.recall.context.request import ContextRequest
 from engram.recall.context.selection.query import ContextQuery, build_context_query
 from engram.recall.context.threads import run_on_messages
+from engram.recall.hits.search_types import PleaHit, SearchHit, SearchResult
 from engram.recall.ranking.candidates import Selection
 from engram.recall.ranking.explanation import add_scopes
-from engram.recall.search_types import PleaHit, SearchHit, SearchResult
 from engram.recall.text.small_talk import resembles_small_talk
 from engram.recall.text.text_cache import TEXT_CACHES, TextScope, enter_text_scope
 from engram.util.clock import Clock

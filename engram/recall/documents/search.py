@@ -12,7 +12,6 @@ from engram.projections.as_of.reads import PastReads
 from engram.projections.primary.queries import NO_LIMIT
 from engram.projections.primary.reads import PrimaryReads
 from engram.projections.primary.rows import RecordRow, SessionRow
-from engram.recall.caches import SessionCache
 from engram.recall.documents.filters import CHARACTERS_PER_STEP, DocumentCondition, matches_condition
 from engram.recall.documents.index import DocumentIndex
 from engram.recall.documents.questions_last import QUESTIONS_MAX, ScoredText, order_questions_last
@@ -21,6 +20,7 @@ from engram.recall.documents.read_budget import ReadBudget
 from engram.recall.documents.texts import extract_document_texts
 from engram.recall.index.builtin_vectors import LazyBuiltinEmbedder, embed_query
 from engram.recall.index.index_thread import IndexThread
+from engram.recall.index.recall_cache import SessionCache
 from engram.recall.text.questions import QUESTION_CHARACTERS_MAX, QuestionDetector
 from engram.session_ids import parse_namespace_labels
 

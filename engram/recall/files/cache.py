@@ -16,13 +16,13 @@ from engram.projections.as_of.reads import PastReads
 from engram.projections.primary import record_queries
 from engram.projections.primary.reads import PrimaryReads
 from engram.projections.primary.rows import SessionRow
-from engram.recall.caches import Build, SessionCache
 from engram.recall.files.builder import FileIndexBuilder
 from engram.recall.files.index import FileIndex, PassageBlock, build_model_rows, remove_files
 from engram.recall.files.selection import FileScope
 from engram.recall.files.turns import finish_steps
-from engram.recall.recall_model import COVERAGE_MIN
-from engram.recall.record_vectors import VectorSource
+from engram.recall.index.recall_cache import Build, SessionCache
+from engram.recall.models.recall_model import COVERAGE_MIN
+from engram.recall.models.record_vectors import VectorSource
 
 CACHE_BYTES_MIN: Final = 128 * 1024 * 1024
 """Room for the largest indexes of a user and an agent. With less, each context could push out the one to build the other."""

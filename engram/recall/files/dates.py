@@ -7,7 +7,7 @@ from itertools import groupby
 from operator import attrgetter
 from typing import Final
 
-from engram.recall.search_types import Passage
+from engram.recall.hits.search_types import Passage
 from engram.recall.text.terms import MONTHS
 from engram.recall.text.times.parsing import QUERY_CHARS_MAX, TimeSpan, parse_times
 from engram.util.clock import DAY_MS

@@ -18,14 +18,14 @@ from engram.inference.tokens import TokenCounter
 from engram.projections.primary.rows import EmbeddingSpace, RecallDelta, RecordChanges, RecordRow
 from engram.recall.files.dates import date_passages
 from engram.recall.files.turns import Steps
+from engram.recall.hits.line_rows import seal_line_index, view_as_message
+from engram.recall.hits.search_types import ModelRows, Passage
 from engram.recall.index.builtin_vectors import embed_rows
 from engram.recall.index.concatenation import concatenate_indexes
 from engram.recall.index.embedding_spaces import MultiModelVectors
 from engram.recall.index.removal import remove_rows
 from engram.recall.index.session import SessionIndex
 from engram.recall.index.vectors import Floats
-from engram.recall.line_rows import seal_line_index, view_as_message
-from engram.recall.search_types import ModelRows, Passage
 from engram.recall.text.times.parsing import TimeSpan
 
 BLOCK_PASSAGES: Final = 512

@@ -33,6 +33,7 @@ from engram.recall.files.relevance import (
     mark_small_files,
     mark_unread_files,
 )
+from engram.recall.hits.search_types import Passage, SessionLines
 from engram.recall.index.builtin_vectors import embed_query
 from engram.recall.ranking.bm25 import idf, merge_word_forms, row_bm25
 from engram.recall.ranking.exact_match import compute_identifier_lift, find_terms_and_identifiers
@@ -48,7 +49,6 @@ from engram.recall.ranking.rank import (
     top_k_positions,
 )
 from engram.recall.ranking.scope_rows import build_scope_frame
-from engram.recall.search_types import Passage, SessionLines
 from engram.recall.text.times.parsing import TimeSpan
 from engram.recall.text.word_rarity import informativeness
 

@@ -24,8 +24,8 @@ from engram.projections.primary.queries import snapshot
 from engram.projections.primary.reads import PrimaryReads
 from engram.projections.primary.recall_rows import ORDINAL_END
 from engram.projections.primary.rows import MessageRow, RecallBlob, RecallDelta, SessionRow
-from engram.recall.caches import SessionCache
 from engram.recall.index.index_thread import IndexThread
+from engram.recall.index.recall_cache import SessionCache
 from engram.recall.index.removal import retain_rows
 from engram.recall.index.serialization import BlobError
 from engram.recall.index.session import IS_PRIVATE, SessionIndex

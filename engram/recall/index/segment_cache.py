@@ -11,8 +11,8 @@ from typing import Final, NamedTuple
 from weakref import WeakKeyDictionary
 
 from engram.projections.primary.rows import SessionRow
-from engram.recall.caches import RecallCache
 from engram.recall.index.cache import CachedIndex, IndexCache, IndexCursors
+from engram.recall.index.recall_cache import RecallCache
 from engram.recall.index.segment import Segment, SegmentSlice
 from engram.recall.index.session import SessionIndex
 

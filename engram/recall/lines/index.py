@@ -8,13 +8,13 @@ import numpy as np
 
 from engram.inference.embedder import LocalEmbedder
 from engram.projections.primary.rows import RecallDelta, SessionRow
-from engram.recall.caches import RecallCache
+from engram.recall.hits.line_rows import seal_line_index, view_as_message
+from engram.recall.hits.search_types import Line, LineKind, SessionLines
 from engram.recall.index.builtin_vectors import LazyBuiltinEmbedder, embed_rows
 from engram.recall.index.index_thread import IndexThread
+from engram.recall.index.recall_cache import RecallCache
 from engram.recall.index.session import SessionIndex
-from engram.recall.line_rows import seal_line_index, view_as_message
 from engram.recall.ranking.filters import MessageLabels
-from engram.recall.search_types import Line, LineKind, SessionLines
 
 BLOCK_LINES: Final = 256
 """Lines of one index. A new line then rebuilds only the last block, and other searches get their turn between two blocks."""

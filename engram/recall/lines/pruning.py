@@ -12,7 +12,7 @@ from engram.projections.primary.reads import PrimaryReads
 from engram.projections.primary.rows import SessionRow
 from engram.projections.primary.wide_scope import CHOSEN_SESSIONS, WideScope
 from engram.recall.lines.reader import LINES_MAX
-from engram.recall.scope_pruning import PrunedScope, PruningQuery, ScopePruner, alternate_hits
+from engram.recall.scope.pruning import PrunedScope, PruningQuery, ScopePruner, alternate_hits
 from engram.session_ids import home_session_id, is_client_session
 
 

@@ -12,7 +12,7 @@ from engram.projections.primary.note_queries import NoteOwner
 from engram.projections.primary.rows import SessionRow
 from engram.recall.context.inputs import ContextReads
 from engram.recall.context.kinds.knowledge import NO_STATEMENTS, StatementSet, read_statements
-from engram.recall.search_types import Line, LineKind, MemoryKind, SessionLines
+from engram.recall.hits.search_types import Line, LineKind, MemoryKind, SessionLines
 from engram.session_ids import is_client_session, is_home_session
 
 LINES_MAX: Final = 50_000

@@ -12,7 +12,7 @@ import numpy as np
 from engram.events import MetadataValue, Role
 from engram.projections.primary.reads import PrimaryReads
 from engram.projections.primary.rows import LabelRow, SessionRow
-from engram.recall.caches import SessionCache
+from engram.recall.index.recall_cache import SessionCache
 from engram.recall.ranking.filters import MessageLabels
 
 LABELS_BYTES_MAX: Final = 16 * 1024 * 1024

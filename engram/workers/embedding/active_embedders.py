@@ -5,9 +5,9 @@ from collections.abc import Callable, Sequence
 from engram.import_export.import_online import OnlineImporter
 from engram.projections.lance.feed import LongTermStore
 from engram.projections.primary.rows import EmbeddingSpace
-from engram.recall.as_of import AsOfReader
+from engram.recall.past.as_of import AsOfReader
 from engram.recall.ranking.query_vectors import Embedder, embedder_space, is_local
-from engram.recall.search import Searcher
+from engram.recall.search.searcher import Searcher
 from engram.workers.embedding.records import RecordEmbeddingWorker
 from engram.writes.ingest import TextPreparer
 

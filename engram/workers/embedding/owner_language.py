@@ -8,8 +8,8 @@ from engram.disk.database import Connection
 from engram.inference.lexicon import get_lexicon
 from engram.projections.primary import recall_vectors
 from engram.projections.primary.text_samples import sample_files, sample_messages
+from engram.recall.models.recall_model import COVERAGE_MIN
 from engram.recall.ranking.rank import FOREIGN_WORDS_MIN
-from engram.recall.recall_model import COVERAGE_MIN
 from engram.recall.text.languages import LATIN_END
 
 SAMPLE_SIZE: Final = 64

@@ -10,7 +10,7 @@ from engram.events import RecallModelName
 from engram.projections.primary import recall_vectors
 from engram.projections.primary.recall_vectors import Owner
 from engram.projections.primary.store import PrimaryStore
-from engram.recall.vector_demand import OWNER_TOKENS_MIN, VectorDemand
+from engram.recall.models.vector_demand import OWNER_TOKENS_MIN, VectorDemand
 from engram.util.lru import LRU
 from engram.workers.embedding.owner_language import needs_multilingual_model
 

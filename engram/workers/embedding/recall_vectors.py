@@ -7,7 +7,7 @@ today's limits still rank.
 The work takes one core. Tenants take turns, and within them owners: the user, else the agent, else the session. MiniLM
 reads only English. It stands in while the multilingual model cannot be downloaded, or a member is too old for it.
 
-A question shares one pass with its prompt (`recall/question_cache.py`). The other messages of running chats are read in
+A question shares one pass with its prompt (`recall/models/question_cache.py`). The other messages of running chats are read in
 this process, which has the model anyway. Downloads, notes, files and backlogs go to a process of low priority.
 """
 
@@ -35,9 +35,9 @@ from engram.projections.primary import recall_vectors
 from engram.projections.primary.recall_vectors import PendingText
 from engram.projections.primary.store import PrimaryStore
 from engram.projections.state_machine.state import slot_log_index
-from engram.recall.key_cache import format_note_keys
-from engram.recall.question_cache import build_question_key
-from engram.recall.recall_model import RecallModel, RecallModels
+from engram.recall.models.question_cache import build_question_key
+from engram.recall.models.recall_model import RecallModel, RecallModels
+from engram.recall.search.key_cache import format_note_keys
 from engram.workers.embedding.message_chunks import can_read, can_share_vector, choose_chunks, is_long
 from engram.workers.embedding.recall_backlog import RecallBacklog
 from engram.workers.embedding.recall_rpc_methods import EMBED, PREPARE, EmbeddedBatch, ModelRequest, ModelStatus
@@ -90,7 +90,7 @@ class RecallVectorWorker:
     """`setting`: None follows the vectors that the memory has. `may_record`: this node may record events of a level now.
 
     `keep_free_bytes`: what a download must leave free on the disk, so that a model never costs a write.
-    `may_rest`: this node sees all reads, so it can put off the vectors that none needs (`recall/vector_demand.py`).
+    `may_rest`: this node sees all reads, so it can put off the vectors that none needs (`recall/models/vector_demand.py`).
     """
 
     def __init__(

@@ -24,8 +24,8 @@ from engram.observability.metrics import Metrics
 from engram.projections.primary.record_vectors import TextPlace, UnembeddedPage, UnembeddedRecord
 from engram.projections.primary.rows import PendingEmbedding, RecordRow
 from engram.projections.primary.store import PrimaryStore
-from engram.recall.key_cache import format_note_keys
 from engram.recall.ranking.query_vectors import Embedder, embedder_space, is_remote
+from engram.recall.search.key_cache import format_note_keys
 from engram.util.clock import Clock
 from engram.workers.embedding.batches import BatchEmbedder
 from engram.workers.embedding.consent import EmbeddingConsent

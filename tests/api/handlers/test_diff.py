@@ -6,7 +6,7 @@ import pytest
 from aiohttp import ClientSession
 
 from engram.events import encode
-from engram.recall.diff import CHANGES_MAX
+from engram.recall.past.diff import CHANGES_MAX
 from tests.api.node import Node
 from tests.api.test_as_of import add_message, pin, worked
 from tests.deadlines import DEADLINE_S

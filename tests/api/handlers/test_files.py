@@ -15,8 +15,8 @@ from engram.api.memory import files as memory_files
 from engram.events import FILES_LEVEL
 from engram.files.records import PART_BYTES
 from engram.limits import FILE_BYTES_MAX, FILE_TEXT_BYTES_MAX
-from engram.recall import search
 from engram.recall.context.layout.render import GUESSES_NOTICE
+from engram.recall.search import searcher as search
 from tests.api.auth.keyed import KeyedClient
 from tests.api.fake_cluster import FakeCluster
 from tests.api.node import Node

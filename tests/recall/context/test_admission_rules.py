@@ -10,8 +10,8 @@ from engram.recall.context.admission.secrets import Secrets
 from engram.recall.context.admission.stage import Admission
 from engram.recall.context.admission.wishes import Wishes
 from engram.recall.context.selection.exclusions import NO_EXCLUSIONS
+from engram.recall.hits.search_types import SearchHit
 from engram.recall.index.session import IS_PRIVATE
-from engram.recall.search_types import SearchHit
 from tests.recall.rows import TOKENS, message, session
 
 

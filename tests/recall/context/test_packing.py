@@ -8,7 +8,7 @@ from engram.inference.tokens import LineCounts, TokenCounter
 from engram.projections.primary.rows import FactRow, MessageRow, SummaryRow
 from engram.recall.context.packing.candidates import ContextCandidates, split_into_exchanges
 from engram.recall.context.packing.packing import OmittedPiece, PackedContext, pack_context
-from engram.recall.search_types import SearchHit
+from engram.recall.hits.search_types import SearchHit
 from tests.recall.rows import DAY_MS, NOON_MS, TOKENS, fact, hit, list_sections, message, section_pieces, summary
 
 WORDS = " ".join(["a sentence of seven plain words more"] * 10)

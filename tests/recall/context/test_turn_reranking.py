@@ -8,8 +8,8 @@ from engram.inference.tokens import load_encoding
 from engram.recall.context.selection.exclusions import NO_EXCLUSIONS, Exclusions
 from engram.recall.context.selection.turn_reranking import RERANKED_TURNS, TurnReranking
 from engram.recall.context.selection.turns import TurnOptions, TurnSelector
+from engram.recall.hits.search_types import SearchHit, SearchRequest
 from engram.recall.ranking import rerank
-from engram.recall.search_types import SearchHit, SearchRequest
 from tests.recall.conversation import MemoryReads
 from tests.recall.test_rereading import KeywordReranker
 from tests.recall.test_search import open_searcher

@@ -9,7 +9,7 @@ import pytest
 
 from engram.disk.database import Connection
 from engram.projections.primary.rows import RecallBlob, RecallDelta
-from engram.recall import caches
+from engram.recall.index import recall_cache as caches
 from engram.recall.index.cache import (
     PAGE_ROWS,
     REMOVALS_MAX,

@@ -6,11 +6,11 @@ from hypothesis import strategies as st
 
 from engram.inference.builtin_embedder import get_builtin_embedder
 from engram.projections.primary.rows import RecallDelta
+from engram.recall.hits.line_rows import seal_line_index, view_as_message
+from engram.recall.hits.search_types import Line
 from engram.recall.index.builtin_vectors import embed_rows
 from engram.recall.index.concatenation import concatenate_indexes
 from engram.recall.index.session import SessionIndex
-from engram.recall.line_rows import seal_line_index, view_as_message
-from engram.recall.search_types import Line
 
 TEXTS = st.lists(st.sampled_from(["cat", "dog", "the", "rent", "E-101"]), max_size=5).map(" ".join)
 

@@ -9,6 +9,7 @@ from hypothesis import strategies as st
 
 from engram.events import MetadataValue, Scalar
 from engram.projections.primary.rows import LabelRow, MessageRow, SessionRow
+from engram.recall.hits.search_types import SearchRequest
 from engram.recall.ranking.filters import (
     AllOf,
     AnyOf,
@@ -21,7 +22,6 @@ from engram.recall.ranking.filters import (
     may_match_session,
 )
 from engram.recall.ranking.metadata_cache import LabelCache
-from engram.recall.search_types import SearchRequest
 from tests.recall.conversation import START_MS, MemoryReads, build_index, make_message
 from tests.recall.test_search import open_searcher
 

@@ -13,10 +13,10 @@ from engram.inference.pretrained.embedder import PretrainedEmbedder
 from engram.inference.remote.embedder import OpenAIEmbedder
 from engram.inference.remote.limit_probing import Vector
 from engram.projections.primary.rows import EmbeddingSpace
+from engram.recall.hits.search_types import SearchRequest
 from engram.recall.ranking import query_vectors
 from engram.recall.ranking.query_vectors import QueryEmbedder, embedder_space
-from engram.recall.search import NO_DEPENDENCIES, Searcher
-from engram.recall.search_types import SearchRequest
+from engram.recall.search.searcher import NO_DEPENDENCIES, Searcher
 from tests.fake_openai import FakeOpenAI, Fault, hangs, refuses, resets
 from tests.inference.pretrained.hub import minilm
 from tests.recall.conversation import MemoryReads

@@ -8,8 +8,8 @@ from msgspec.structs import replace
 
 from engram.events import MULTILINGUAL_LEVEL, RECALL_VECTOR_BYTES, RecallVectorsAdded
 from engram.observability.metrics import Metrics
-from engram.recall.recall_model import RecallModels
-from engram.recall.vector_demand import OWNER_TOKENS_MIN, VectorDemand
+from engram.recall.models.recall_model import RecallModels
+from engram.recall.models.vector_demand import OWNER_TOKENS_MIN, VectorDemand
 from engram.workers.embedding.message_chunks import choose_chunks
 from engram.workers.embedding.owner_language import is_foreign_prose
 from engram.workers.embedding.recall_backlog import RecallBacklog

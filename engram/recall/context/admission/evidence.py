@@ -9,7 +9,7 @@ from engram.recall.context.admission.secrets import Secrets
 from engram.recall.context.admission.wishes import Wishes
 from engram.recall.context.request import PrivateMode
 from engram.recall.context.selection.exclusions import Exclusions
-from engram.recall.search_types import SearchHit
+from engram.recall.hits.search_types import SearchHit
 
 
 class Evidence(NamedTuple):

@@ -6,7 +6,7 @@ from typing import Literal
 from msgspec import Struct
 
 from engram.projections.primary.rows import MessageKey
-from engram.recall.search_types import SearchHit
+from engram.recall.hits.search_types import SearchHit
 
 MessageKind = Literal["conversation", "match", "turn", "long_answer", "guess", "partner", "plea"]
 """A partner is the other part of an exchange."""

@@ -17,7 +17,7 @@ from engram.recall.context.admission.secrets import Secrets
 from engram.recall.context.layout.passage_extraction import PassageFinder
 from engram.recall.context.selection.guess_ranking import DATE_TOKENS, SPEAKER_TOKENS
 from engram.recall.context.selection.memories import cut_to_passage
-from engram.recall.search_types import PleaHit, SearchHit
+from engram.recall.hits.search_types import PleaHit, SearchHit
 from engram.recall.text.first_person import POSSESSION
 from engram.recall.text.pleas import LIKELY, find_plea_sentence
 from engram.recall.text.small_talk import compute_specificity, has_back_reference

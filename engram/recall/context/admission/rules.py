@@ -27,9 +27,9 @@ from engram.recall.context.admission.lines import (
     Verdict,
     Withhold,
 )
+from engram.recall.hits.search_types import SearchHit
 from engram.recall.index.session import IS_PRIVATE, OFF_THE_RECORD
 from engram.recall.ranking.scope_rows import IS_OPEN_QUESTION
-from engram.recall.search_types import SearchHit
 
 
 class Rule(NamedTuple):

@@ -30,11 +30,11 @@ from engram.projections.primary.speaker_role import has_user_text
 from engram.recall.context.admission.lines import Line, Mask, Verdict, Withhold
 from engram.recall.context.selection.query import ContextQuery
 from engram.recall.context.selection.relevance import GENERAL_FIT_MIN, GENERAL_SUBJECT_FIT, SUBJECT_FIT
+from engram.recall.hits.search_types import SearchHit
 from engram.recall.index.session import BY_USER, HAS_CALL, HAS_SECRET
 from engram.recall.ranking.clear_requests import is_clear_request
 from engram.recall.ranking.relevance_score import CONFIDENT_FIT
 from engram.recall.ranking.scope_rows import IS_ACTION
-from engram.recall.search_types import SearchHit
 from engram.recall.text.call_secrets import list_call_secrets
 from engram.recall.text.call_text import describe_calls
 from engram.recall.text.masking import (

@@ -15,8 +15,8 @@ from engram.recall.context.layout.reply_remarks import describe_reply
 from engram.recall.context.layout.response_items import ContextPiece, replace_text
 from engram.recall.context.layout.sections import ListSection, SectionName
 from engram.recall.context.selection.guess_groups import Guess
+from engram.recall.hits.search_types import SearchHit
 from engram.recall.ranking.scope_rows import IS_ACTION
-from engram.recall.search_types import SearchHit
 
 PIECE_KINDS: Final[Mapping[SectionName, PieceKind]] = {
     "today": "date",

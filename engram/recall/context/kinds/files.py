@@ -34,7 +34,7 @@ from engram.recall.context.selection.query import ContextQuery
 from engram.recall.files.index import FileDetails
 from engram.recall.files.relevance import GUESSES_TOKENS_MAX
 from engram.recall.files.selection import ChosenPassage, PassageQuery, PassageSelection
-from engram.recall.search_types import Passage
+from engram.recall.hits.search_types import Passage
 from engram.util.time_zones import to_local_ms
 
 FILES_TOKENS_MAX: Final = 2_000

@@ -24,8 +24,8 @@ from engram.recall.context.layout.render import INSTRUCTIONS_HEADING, format_mem
 from engram.recall.context.layout.response_items import build_message_item
 from engram.recall.context.layout.sections import ListSection
 from engram.recall.context.packing.budget_fill import INSTRUCTIONS_SHARE
+from engram.recall.hits.search_types import InstructionHit, SearchResult
 from engram.recall.index.session import EPISODE_GAP_MS
-from engram.recall.search_types import InstructionHit, SearchResult
 from engram.recall.text.instruction_feedback import is_complaint
 from engram.recall.text.instructions import (
     NumberedMessage,

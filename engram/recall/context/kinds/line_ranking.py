@@ -1,6 +1,6 @@
 """Which short lines get the budget first when not all fit: those that share words with the question. Pure.
 
-This runs in every context, so it compares words alone; a search (`recall/search.py`) also compares meaning.
+This runs in every context, so it compares words alone; a search (`recall/search/searcher.py`) also compares meaning.
 """
 
 import math

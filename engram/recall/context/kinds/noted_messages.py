@@ -10,8 +10,8 @@ from msgspec.structs import replace
 from engram.learning.notes import TEXT_CHARACTERS_MAX, NoteKind, NoteSet, StoredNote
 from engram.projections.primary.rows import MessageKey, message_key
 from engram.recall.context.layout.render import format_message_date
+from engram.recall.hits.search_types import SearchHit
 from engram.recall.ranking.search_keys import MessageKeys, SearchKey
-from engram.recall.search_types import SearchHit
 from engram.recall.text.terms import count_terms, extract_query_terms, split_words
 
 FRAME_TERMS: Final = 2

@@ -23,7 +23,7 @@ from engram.recall.context.layout.render import PROFILE_HEADING, format_message_
 from engram.recall.context.layout.response_items import Item
 from engram.recall.context.layout.sections import ListSection
 from engram.recall.context.packing.budget_fill import PROFILE_TOKENS_MAX
-from engram.recall.search_types import SearchHit
+from engram.recall.hits.search_types import SearchHit
 
 PROFILE_SHARE: Final = 0.15
 """Share of the budget for the profile before memories and conversation get theirs, ..."""

@@ -14,7 +14,7 @@ from engram.projections.primary.speaker_role import has_user_text
 from engram.recall.context.inputs import ContextInputs
 from engram.recall.context.layout.passage_extraction import PassageFinder
 from engram.recall.context.layout.render import format_message_date
-from engram.recall.search_types import StandingMessages
+from engram.recall.hits.search_types import StandingMessages
 from engram.recall.text import refusals
 from engram.recall.text.first_person import is_about_addressee
 from engram.recall.text.instructions import is_request, list_instructions, may_revoke_instruction

@@ -16,7 +16,7 @@ from engram.recall.context.layout.render import (
 from engram.recall.context.layout.sections import SectionName
 from engram.recall.context.layout.token_costs import TokenCosts
 from engram.recall.context.packing.candidates import ContextCandidates, passes_similarity_threshold
-from engram.recall.search_types import SearchHit
+from engram.recall.hits.search_types import SearchHit
 from engram.recall.text.small_talk import is_bare_yes_or_no
 
 

@@ -21,7 +21,7 @@ from engram.recall.context.layout.sections import SectionName
 from engram.recall.context.layout.token_costs import TokenCosts
 from engram.recall.context.packing.allocation import BudgetAllocation, TokenAllowance
 from engram.recall.context.packing.candidates import ContextCandidates, Repeats
-from engram.recall.search_types import SearchHit
+from engram.recall.hits.search_types import SearchHit
 
 MEMORIES_SHARE: Final = 1 / 3
 """Share for memories of the budget left after facts and the last exchange: a handful of memories in a small budget."""

@@ -13,7 +13,7 @@ from engram.projections.primary.speaker_role import has_user_text
 from engram.recall.context.layout.period_notice import NamedPeriod
 from engram.recall.context.layout.render import BLOCK_GUESSES_NOTICE, GUESSES_NOTICE
 from engram.recall.context.layout.sections import ListSection
-from engram.recall.search_types import SearchHit
+from engram.recall.hits.search_types import SearchHit
 
 REPORTED_HITS_MAX: Final = 10
 """Hits that the response lists if they are left out; with `explain` also as many unrelated ones."""

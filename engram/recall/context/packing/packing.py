@@ -62,7 +62,7 @@ from engram.recall.context.packing.budget_fill import (
     extend_sections,
 )
 from engram.recall.context.packing.candidates import REPORTED_HITS_MAX, ContextCandidates, passes_similarity_threshold
-from engram.recall.search_types import SearchHit
+from engram.recall.hits.search_types import SearchHit
 
 OmissionReason = Literal["budget", "threshold", "duplicate", "unpaired", "other_prompt", "private"]
 

@@ -29,9 +29,9 @@ from engram.recall.context.packing.packing import (
     render_memories,
 )
 from engram.recall.context.short_term import ShortTermStore
+from engram.recall.hits.search_types import SearchHit
 from engram.recall.ranking.candidates import RecallReason
 from engram.recall.ranking.explanation import HitExplained, ScopeExplained
-from engram.recall.search_types import SearchHit
 
 ContextFormat = Literal["text", "block", "openai", "anthropic"]
 

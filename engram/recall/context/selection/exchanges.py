@@ -14,12 +14,12 @@ from engram.recall.context.selection.actions import select_rest_of_action
 from engram.recall.context.selection.long_answers import TERMS_MIN as LONG_ANSWER_TERMS_MIN
 from engram.recall.context.selection.long_answers import is_revision
 from engram.recall.context.selection.memories import is_uninformative
+from engram.recall.hits.search_types import SearchHit
 from engram.recall.index.session import HAS_INSTRUCTION, MAY_REFUSE
 from engram.recall.ranking.candidates import SelectedRow
 from engram.recall.ranking.rank import Booleans
 from engram.recall.ranking.scope_rows import IS_ACTION, IS_LINKED
 from engram.recall.ranking.timeline import Timeline
-from engram.recall.search_types import SearchHit
 from engram.recall.text.requests import asks_for_something, may_decide_foreign_order
 from engram.recall.text.small_talk import is_small_talk
 

@@ -5,7 +5,7 @@ from typing import Final, NamedTuple
 
 from engram.projections.primary.rows import MessageRow, SessionRow
 from engram.projections.primary.wide_scope import WideScope
-from engram.recall.search_types import SearchHit
+from engram.recall.hits.search_types import SearchHit
 
 
 class Exclusions(NamedTuple):

@@ -7,7 +7,7 @@ from engram.projections.primary.rows import MessageKey, message_key
 from engram.recall.context.layout.passage_extraction import PassageFinder
 from engram.recall.context.selection.guess_ranking import DATE_TOKENS, SPEAKER_TOKENS
 from engram.recall.context.selection.memories import cut_to_passage, is_uninformative
-from engram.recall.search_types import SearchHit
+from engram.recall.hits.search_types import SearchHit
 from engram.recall.text.corrections import may_correct
 from engram.recall.text.query_cues import is_question
 from engram.recall.text.small_talk import GREETING_CHARACTERS_MAX, is_bare_yes_or_no, is_small_talk

@@ -7,8 +7,8 @@ from msgspec.structs import replace
 
 from engram.projections.primary.rows import MessageKey, message_key
 from engram.recall.context.layout.passage_extraction import PassageFinder
+from engram.recall.hits.search_types import SearchHit
 from engram.recall.ranking.scope_rows import IS_ACTION
-from engram.recall.search_types import SearchHit
 from engram.recall.text.call_text import HEADING
 from engram.recall.text.corrections import is_separate_statement
 from engram.recall.text.query_cues import is_question

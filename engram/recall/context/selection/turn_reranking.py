@@ -13,8 +13,8 @@ from msgspec.structs import replace
 from engram.projections.primary.rows import MessageKey, message_key
 from engram.recall.context.selection.exclusions import Exclusions
 from engram.recall.context.selection.turns import SUBJECT_TERMS, TurnOptions
+from engram.recall.hits.search_types import SearchHit
 from engram.recall.ranking.rerank import Reranker, request_logits
-from engram.recall.search_types import SearchHit
 from engram.recall.text.terms import extract_query_terms
 
 RERANKED_TURNS: Final = 6

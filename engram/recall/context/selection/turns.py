@@ -15,6 +15,7 @@ from engram.inference.tokens import load_encoding
 from engram.projections.primary.rows import message_key
 from engram.recall.context.layout.passage_extraction import PassageFinder
 from engram.recall.context.selection.memories import cut_to_passage
+from engram.recall.hits.search_types import SearchHit, SearchResult
 from engram.recall.index.embedding_spaces import normalize_across_models
 from engram.recall.index.session import EPISODE_GAP_MS
 from engram.recall.ranking.bm25 import idf
@@ -24,7 +25,6 @@ from engram.recall.ranking.relevance_score import RARITY_ROWS_MIN
 from engram.recall.ranking.scope_rows import Booleans
 from engram.recall.ranking.similarity_baseline import PRIOR_ROWS
 from engram.recall.ranking.timeline import Timeline
-from engram.recall.search_types import SearchHit, SearchResult
 from engram.recall.text.languages import CJK_PARTICLES, LATIN_END
 from engram.recall.text.small_talk import compute_specificity, has_back_reference, needs_previous_turns
 from engram.recall.text.terms import HIRAGANA_END, HIRAGANA_START, extract_query_terms

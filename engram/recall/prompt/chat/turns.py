@@ -17,7 +17,6 @@ from engram.projections.as_of.erasures import ErasingEntry, list_erasures
 from engram.projections.primary.replies import DISTANCE_MAX, NO_ROW, Replies, describe_post
 from engram.projections.primary.rows import MessageRow, SessionRow
 from engram.projections.primary.turns import find_answers, find_turn_starts, is_answer, is_request, list_turn_starts
-from engram.recall.as_of import AsOfReader
 from engram.recall.context.conversation_reader import MessageReads
 from engram.recall.context.inputs import SourceLoader
 from engram.recall.context.packing.tool_calls import has_thinking
@@ -25,6 +24,7 @@ from engram.recall.context.reader import ContextReader
 from engram.recall.context.request import ContextRequest
 from engram.recall.context.steps import ContextSteps
 from engram.recall.context.threads import run_packing
+from engram.recall.past.as_of import AsOfReader
 from engram.recall.prompt.chat.chat import OpenTurn
 
 PROMPT_DELAY_MS_MAX: Final = 60 * 60 * 1000

@@ -7,7 +7,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from engram.recall.context.layout.truncation import SHORT_OMISSION_MARK
-from engram.recall.search_types import SearchHit
+from engram.recall.hits.search_types import SearchHit
 from engram.recall.text.values import find_split_value
 
 BRIEF_CHARACTERS: Final = 180

@@ -11,6 +11,7 @@ from engram.recall.context.layout.render import format_reference
 from engram.recall.context.layout.truncation import SHORT_OMISSION_MARK
 from engram.recall.context.selection.guess_groups import Guess, group_guesses, group_hits
 from engram.recall.context.selection.memories import cut_to_passage
+from engram.recall.hits.search_types import SearchHit
 from engram.recall.prompt.look_ups import notes
 from engram.recall.prompt.look_ups.arguments import LookUp
 from engram.recall.prompt.look_ups.excerpts import (
@@ -24,7 +25,6 @@ from engram.recall.prompt.look_ups.excerpts import (
 from engram.recall.prompt.look_ups.page import Page
 from engram.recall.prompt.look_ups.selection import Window
 from engram.recall.ranking.scope_rows import IS_ACTION
-from engram.recall.search_types import SearchHit
 from engram.recall.text.terms import hash_terms, split_words
 from engram.recall.text.values import join_lines
 

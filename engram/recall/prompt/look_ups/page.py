@@ -18,7 +18,7 @@ from engram.recall.context.layout.response_items import Item
 from engram.recall.context.layout.token_costs import TokenCosts
 from engram.recall.context.layout.truncation import SHORT_OMISSION_MARK
 from engram.recall.context.packing.response import build_memory_item
-from engram.recall.search_types import SearchHit
+from engram.recall.hits.search_types import SearchHit
 from engram.recall.text.masking import MASK
 
 FRAME_TOKENS: Final = 100

@@ -16,12 +16,12 @@ from engram.recall.context.layout.passage_extraction import PassageFinder
 from engram.recall.context.layout.render import add_shared_owner
 from engram.recall.context.layout.response_items import Item
 from engram.recall.files.selection import CANDIDATES, ChosenPassage, FileScope, PassageSelection, mark_dates
+from engram.recall.hits.search_types import Passage
 from engram.recall.prompt.look_ups import notes
 from engram.recall.prompt.look_ups.arguments import LookUp
 from engram.recall.prompt.look_ups.excerpts import BRIEF_CHARACTERS, cut_around, cut_to_occurrences
 from engram.recall.prompt.look_ups.page import Page
 from engram.recall.prompt.look_ups.selection import COUNTED_MAX
-from engram.recall.search_types import Passage
 from engram.recall.text.times.parsing import TimeSpan
 
 DOUBTFUL_MAX: Final = 1

@@ -21,6 +21,7 @@ from engram.recall.context.selection.exclusions import NO_EXCLUSIONS
 from engram.recall.context.steps import ContextSteps, Recalled, choose_profile, list_source_sessions
 from engram.recall.context.threads import run_packing
 from engram.recall.files.selection import PassageQuery
+from engram.recall.hits.search_types import ANY_QUERY, SearchHit, SearchResult
 from engram.recall.index.session import HAS_SECRET
 from engram.recall.prompt.look_ups import notes
 from engram.recall.prompt.look_ups.arguments import ANY_SPEAKER, LookUp
@@ -37,7 +38,6 @@ from engram.recall.prompt.look_ups.passage_lines import (
 from engram.recall.prompt.look_ups.search_result import Findings, write_search
 from engram.recall.prompt.look_ups.selection import SearchSelector, select_around
 from engram.recall.ranking.candidates import RowSelector, Selection
-from engram.recall.search_types import ANY_QUERY, SearchHit, SearchResult
 from engram.util.time_zones import to_local_ms
 
 SEARCH_TOKENS: Final = 1_200

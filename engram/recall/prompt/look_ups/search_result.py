@@ -3,6 +3,7 @@
 from collections.abc import Sequence
 from typing import Final, NamedTuple
 
+from engram.recall.hits.search_types import SearchHit
 from engram.recall.prompt.look_ups import notes
 from engram.recall.prompt.look_ups.arguments import ANY_SPEAKER, FILE_SPEAKER, LookUp
 from engram.recall.prompt.look_ups.message_lines import MessageWriter
@@ -10,7 +11,6 @@ from engram.recall.prompt.look_ups.page import Counts, Page, Result
 from engram.recall.prompt.look_ups.passage_lines import FoundPassages, PassageWriter
 from engram.recall.prompt.look_ups.selection import Outline
 from engram.recall.ranking.candidates import Selection
-from engram.recall.search_types import SearchHit
 
 FEW_MATCHES: Final = 20
 """More matches of a kind get no guesses of that kind."""

@@ -26,6 +26,7 @@ from engram.recall.context.packing.packing import (
     render_memories,
 )
 from engram.recall.context.steps import Recalled
+from engram.recall.hits.search_types import SearchHit
 from engram.recall.index.session import EPISODE_GAP_MS
 from engram.recall.prompt.budget import MESSAGE_TOKENS_MAX, Stock, divide_budget
 from engram.recall.prompt.chat.chat import Chat
@@ -33,7 +34,6 @@ from engram.recall.prompt.memory.ranked_block import pack_lists
 from engram.recall.prompt.memory.stock import add_frame
 from engram.recall.prompt.memory.time_note import format_start_notice
 from engram.recall.ranking.scope_rows import IS_ACTION
-from engram.recall.search_types import SearchHit
 from engram.recall.text.masking import MASK
 
 BLOCK_TOKENS_MIN: Final = 256

@@ -26,8 +26,8 @@ from engram.recall.context.selection.followed_requests import (
 from engram.recall.context.selection.guess_groups import take_guesses
 from engram.recall.context.selection.query import ContextQuery
 from engram.recall.context.steps import ContextSteps, Recalled
+from engram.recall.hits.search_types import SearchHit
 from engram.recall.prompt.chat.turns import ChatTurnReader
-from engram.recall.search_types import SearchHit
 
 Group = Sequence[SearchHit]
 

@@ -11,6 +11,7 @@ from engram.recall.context.kinds.knowledge import read_statements
 from engram.recall.context.message_recall import build_search_request
 from engram.recall.context.steps import ContextSteps, Recalled
 from engram.recall.context.threads import run_packing
+from engram.recall.hits.search_types import PleaHit
 from engram.recall.prompt.budget import Stock, measure_shared_room
 from engram.recall.prompt.chat.turns import ChatTurnReader
 from engram.recall.prompt.memory.first_block import BLOCK_TOKENS_MIN, FirstBlock, FirstBlockBuilder
@@ -18,7 +19,6 @@ from engram.recall.prompt.memory.follow_ups import carry_memories
 from engram.recall.prompt.memory.packing import MemoryPacker
 from engram.recall.prompt.memory.second_block import add_reports
 from engram.recall.prompt.memory.whole import recall_whole_memory, recall_whole_shared
-from engram.recall.search_types import PleaHit
 
 
 class WholeRecall(NamedTuple):

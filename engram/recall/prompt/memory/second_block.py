@@ -21,8 +21,8 @@ from engram.recall.context.packing.packing import (
     render_memories,
 )
 from engram.recall.context.steps import Recalled
+from engram.recall.hits.search_types import SearchHit
 from engram.recall.prompt.memory.first_block import FirstBlock, Lines, identify_piece
-from engram.recall.search_types import SearchHit
 from engram.recall.text.masking import MASK
 
 

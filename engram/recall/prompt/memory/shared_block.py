@@ -17,11 +17,11 @@ from engram.recall.context.packing.candidates import ContextCandidates
 from engram.recall.context.packing.packing import PackedContext
 from engram.recall.context.request import ContextRequest
 from engram.recall.context.selection.guess_ranking import SPEAKER_TOKENS
+from engram.recall.hits.search_types import SearchHit
 from engram.recall.prompt.budget import measure_shared_room
 from engram.recall.prompt.memory.ranked_block import pack_ranked, pack_shared
 from engram.recall.prompt.memory.second_block import list_whole_wishes, merge_blocks
 from engram.recall.prompt.memory.stock import BLOCK_FRAME_TOKENS
-from engram.recall.search_types import SearchHit
 
 
 class SharedBlockPacker(NamedTuple):

@@ -16,7 +16,7 @@ from engram.recall.context.request import ContextOwner, ContextRequest
 from engram.recall.prompt.look_ups.arguments import parse_look_up
 from engram.recall.prompt.look_ups.page import Result, Shown
 from engram.recall.prompt.look_ups.reader import LookUpSource, choose_size, read_result
-from engram.recall.search import NO_DEPENDENCIES, Searcher
+from engram.recall.search.searcher import NO_DEPENDENCIES, Searcher
 from tests.recall.rows import TOKENS
 from tests.recall.stored import AT_MS, ImmediateRecorder
 

@@ -4,8 +4,8 @@ from datetime import UTC
 
 import pytest
 
+from engram.recall.hits.search_types import SearchHit
 from engram.recall.prompt.look_ups.page import Page, Shown
-from engram.recall.search_types import SearchHit
 from tests.recall.rows import TOKENS, message, session
 
 

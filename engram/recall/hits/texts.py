@@ -7,7 +7,7 @@ from engram.chat_formats.look_ups import list_app_calls
 from engram.chat_formats.tool_use import list_result_ids
 from engram.projections.primary.rows import MessageKey, MessageRow, message_key
 from engram.projections.primary.speaker_role import visible_text
-from engram.recall.search_types import SearchRequest
+from engram.recall.hits.search_types import SearchRequest
 from engram.recall.text.call_secrets import list_call_secrets
 from engram.recall.text.call_text import describe_calls, describe_message
 from engram.recall.text.masking import MASK, SECRETS_MAX, mask_secrets

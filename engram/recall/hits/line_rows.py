@@ -6,8 +6,8 @@ from zlib import crc32
 import numpy as np
 
 from engram.projections.primary.rows import MessageRow
+from engram.recall.hits.search_types import Line
 from engram.recall.index.session import BY_USER, MENTIONS_TIME, STARTS_EPISODE, SessionIndex
-from engram.recall.search_types import Line
 
 
 def view_as_message(line: Line, session_key: int, ordinal: int) -> MessageRow:

@@ -28,22 +28,32 @@ from engram.projections.primary.rows import MessageKey, MessageRow, SessionRow, 
 from engram.projections.primary.speaker_role import visible_text
 from engram.projections.primary.wide_scope import WideScope
 from engram.projections.state_machine.state import PRESENT
-from engram.recall.caches import RecallCache, RecallCaches
 from engram.recall.documents.search import DocumentSearcher
 from engram.recall.files.builder import FileIndexBuilder, SaveCallback
 from engram.recall.files.cache import CONTEXT_WAIT_S, SEARCH_WAIT_S, FileIndexCache
 from engram.recall.files.selection import FileScope, PassageQuery, PassageSelection, select_passages
-from engram.recall.hit_texts import describe_answered_calls, describe_hit
+from engram.recall.hits.line_rows import view_as_message
+from engram.recall.hits.search_types import (
+    InstructionHit,
+    PleaHit,
+    SearchHit,
+    SearchRequest,
+    SearchResult,
+    SessionLines,
+    StandingMessages,
+)
+from engram.recall.hits.texts import describe_answered_calls, describe_hit
 from engram.recall.index import cache
 from engram.recall.index.builtin_vectors import LazyBuiltinEmbedder, embed_query
 from engram.recall.index.embedding_spaces import VectorsBySpace
+from engram.recall.index.recall_cache import RecallCache, RecallCaches
 from engram.recall.index.recall_vectors import RecallVectors
 from engram.recall.index.segment_cache import IndexedSessions, SegmentCache
-from engram.recall.key_cache import KeyIndexCache
-from engram.recall.line_rows import view_as_message
 from engram.recall.lines.index import LineBlock, LineIndexCache
 from engram.recall.lines.pruning import WideLines, choose_line_sessions
-from engram.recall.question_cache import SharedQuestions
+from engram.recall.models.question_cache import SharedQuestions
+from engram.recall.models.recall_model import RecallModels
+from engram.recall.models.record_vectors import VectorSource
 from engram.recall.ranking import filters, rerank
 from engram.recall.ranking.candidates import Selection
 from engram.recall.ranking.explanation import DIGITS, HitExplained, KeyExplained, ScopeExplained
@@ -70,10 +80,7 @@ from engram.recall.ranking.scope_rows import NEEDS_LABEL, ScopeFrameCache
 from engram.recall.ranking.search_keys import find_best_key
 from engram.recall.ranking.standing_rows import FlaggedKey, StandingKeys
 from engram.recall.ranking.top_hits import RankRequest, RankResult, ScopePart, rank_scope
-from engram.recall.ranking_cache import Ranking, RankingCache
-from engram.recall.recall_model import RecallModels
-from engram.recall.record_vectors import VectorSource
-from engram.recall.scope_pruning import (
+from engram.recall.scope.pruning import (
     SCOPE_ROWS_MAX,
     NearestNeighbourSearch,
     PrunedScope,
@@ -81,15 +88,8 @@ from engram.recall.scope_pruning import (
     ScopePruner,
     has_many_users,
 )
-from engram.recall.search_types import (
-    InstructionHit,
-    PleaHit,
-    SearchHit,
-    SearchRequest,
-    SearchResult,
-    SessionLines,
-    StandingMessages,
-)
+from engram.recall.search.key_cache import KeyIndexCache
+from engram.recall.search.ranking_cache import Ranking, RankingCache
 from engram.recall.text.instructions import clear_parsed_sentences
 from engram.recall.text.terms import extract_query_terms
 from engram.recall.text.text_cache import cache_by_text

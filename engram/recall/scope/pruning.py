@@ -30,11 +30,11 @@ from engram.projections.primary.wide_scope import (
 from engram.projections.state_machine.state import PRESENT
 from engram.recall.index.builtin_vectors import BUILTIN_SPACE
 from engram.recall.index.embedding_spaces import VectorsBySpace
-from engram.recall.lance_filter import build_filter_sql
 from engram.recall.ranking.explanation import ChosenBy, SearchStore
 from engram.recall.ranking.filters import AllOf, AnyOf, Comparison, Condition, may_match_session
 from engram.recall.ranking.population import ScopeSample
 from engram.recall.ranking.rank import QUERY_WORDS_MAX
+from engram.recall.scope.lance_filter import build_filter_sql
 from engram.recall.text.terms import extract_query_terms
 
 SCOPE_ROWS_MAX: Final = 200_000

@@ -11,14 +11,14 @@ from typing import Final, NamedTuple
 import msgspec
 
 from engram.projections.primary.rows import SessionRow
-from engram.recall.caches import RecallCache
+from engram.recall.hits.search_types import SearchRequest
+from engram.recall.index.recall_cache import RecallCache
 from engram.recall.lines.index import LineBlock
 from engram.recall.ranking.candidates import SelectedRow, Selection
 from engram.recall.ranking.rank import RankedRow
 from engram.recall.ranking.standing_rows import StandingKeys
 from engram.recall.ranking.top_hits import RankResult
-from engram.recall.scope_pruning import PrunedScope
-from engram.recall.search_types import SearchRequest
+from engram.recall.scope.pruning import PrunedScope
 
 CACHE_SHARE: Final = 8
 """The limit of recall index memory divided by this is the limit for rankings, of some 12 KB each."""

@@ -13,8 +13,8 @@ from engram.projections.primary.rows import SessionRow
 from engram.recall.context.reader import ContextReader
 from engram.recall.context.short_term import NO_REDIS, ShortTermMemory
 from engram.recall.files.selection import FileScope, PassageQuery, PassageSelection
-from engram.recall.search import SearchedPast, Searcher
-from engram.recall.search_types import SearchRequest, SearchResult
+from engram.recall.hits.search_types import SearchRequest, SearchResult
+from engram.recall.search.searcher import SearchedPast, Searcher
 from engram.util.clock import Clock, SystemClock
 
 

@@ -14,7 +14,7 @@ from engram.recall.ranking.explanation import HitExplained, ScopeExplained
 from engram.recall.ranking.filters import Condition
 from engram.recall.ranking.rerank import Reranker
 from engram.recall.ranking.search_keys import MessageKeys
-from engram.recall.scope_pruning import PrunedScope
+from engram.recall.scope.pruning import PrunedScope
 
 NO_PRELOADED_MESSAGES: Final[Mapping[MessageKey, MessageRow]] = {}
 

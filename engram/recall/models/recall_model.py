@@ -26,16 +26,16 @@ from engram.observability.metrics import Metrics
 from engram.projections.primary import recall_vectors
 from engram.projections.primary.reads import PrimaryReads
 from engram.projections.primary.rows import SessionRow
-from engram.recall.caches import RecallCache
+from engram.recall.index.recall_cache import RecallCache
 from engram.recall.index.recall_vectors import NO_VECTORS, RECALL_SPACES, MessageVectors, RecallVectors
-from engram.recall.question_cache import QuestionCache, SharedQuestions, build_question_key
+from engram.recall.models.question_cache import QuestionCache, SharedQuestions, build_question_key
+from engram.recall.models.vector_demand import VectorDemand
 from engram.recall.ranking import query_vectors
 from engram.recall.ranking.query_vectors import (
     FAILED_REMOTE_EMBEDDINGS,
     QUERY_CHARS_MAX,
     RemoteEmbeddings,
 )
-from engram.recall.vector_demand import VectorDemand
 
 COVERAGE_MIN: Final = 0.75
 """A model ranks once this share of the messages outside the conversation is read. The others keep their built-in vectors."""

@@ -11,12 +11,12 @@ from engram.inference.embedder import l2_normalize
 from engram.learning.notes import Note
 from engram.projections.primary.reads import PrimaryReads
 from engram.projections.primary.rows import RecordRow
-from engram.recall.caches import RecallCache
 from engram.recall.index.builtin_vectors import LazyBuiltinEmbedder
 from engram.recall.index.index_thread import IndexThread
+from engram.recall.index.recall_cache import RecallCache
 from engram.recall.index.vectors import Floats
+from engram.recall.models.record_vectors import VectorSource
 from engram.recall.ranking.search_keys import KEY_BYTES, KeyIndex, MessageKeys
-from engram.recall.record_vectors import VectorSource
 
 CACHE_SHARE: Final = 8
 """The limit of recall index memory divided by this is the limit for the indexes of keys."""

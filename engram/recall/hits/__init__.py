@@ -1,0 +1,1 @@
+"""What a search is asked and what it returns: its types, and the texts and rows of its hits."""
