@@ -33,7 +33,7 @@ SMALL_MODEL_BYTES: Final = 128 * MEBIBYTE
 LARGE_MODEL_BYTES: Final = 512 * MEBIBYTE
 """For a pretrained embedder or a reranker: MiniLM, and any other."""
 
-FEEDS_BYTES: Final = 200 * MEBIBYTE
+FEEDS_BYTES: Final = 216 * MEBIBYTE
 LONG_TEXTS_BYTES: Final = 80 * MEBIBYTE
 RECALL_PROCESS_BYTES: Final = 56 * MEBIBYTE
 """The processes that end when they are idle. A parser can use their room then."""

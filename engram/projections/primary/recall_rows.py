@@ -1,10 +1,13 @@
 """Reads messages as a recall index needs them: there, a link is an ordinal, and the reply to a private message has the mark, too."""
 
 from collections.abc import Iterator, Sequence
+from contextlib import closing
+from operator import itemgetter
 from typing import Final
 
 from engram.chat_formats.links import read_link
 from engram.chat_formats.look_ups import list_app_calls
+from engram.disk.batches import take_batch
 from engram.disk.database import Connection
 from engram.projections.primary import queries
 from engram.projections.primary.private_exchanges import find_ordinal, mark_private_replies
@@ -13,10 +16,22 @@ from engram.projections.primary.turns import find_answers
 
 ORDINAL_END: Final = 2**62
 
+_SIZES: Final = """
+SELECT ordinal, length(CAST(text AS BLOB)) + coalesce(length(CAST(original AS BLOB)), 0)
+FROM messages CROSS JOIN contents USING (slot) WHERE session_key = ? AND ordinal >= ? AND ordinal < ? ORDER BY ordinal
+"""
+
 
 def is_indexed(message: MessageRow) -> bool:
     """Return whether a message has a row in a recall index."""
     return bool(message.text or list_app_calls(message))
+
+
+def find_page_end(connection: Connection, session_key: int, first: int, end: int) -> int:
+    """Return `end`, or the ordinal before it at which the messages from `first` on fill a batch."""
+    with closing(connection.execute(_SIZES, (session_key, first, end))) as cursor:
+        batch = take_batch(cursor, measure=itemgetter(1))
+    return batch[-1][0] + 1 if batch.is_full else end
 
 
 def recall_page(connection: Connection, session_key: int, first: int, end: int) -> list[MessageRow]:

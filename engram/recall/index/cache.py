@@ -18,6 +18,7 @@ from weakref import WeakValueDictionary
 import numpy as np
 import numpy.typing as npt
 
+from engram.disk import batches
 from engram.disk.database import Connection
 from engram.projections.primary.private_exchanges import list_private
 from engram.projections.primary.queries import snapshot
@@ -29,6 +30,11 @@ from engram.recall.index.recall_cache import SessionCache
 from engram.recall.index.removal import retain_rows
 from engram.recall.index.serialization import BlobError
 from engram.recall.index.session import IS_PRIVATE, SessionIndex
+
+UNMEASURED_ROWS_MAX = 8
+"""So few new messages, as in a chat, are read without a look at their sizes."""
+
+BYTES_PER_TOKEN = 4
 
 PAGE_ROWS = 512
 """Messages that are read at once when the index lacks many."""
@@ -198,6 +204,9 @@ class IndexCache(SessionCache[CachedIndex], IndexThread):
         Many sessions share a query, and a job of the thread: handing one over takes as long as indexing a few messages.
         """
         indexes = await self._open_stored_indexes(sessions)
+        for session, each in zip(sessions, indexes, strict=True):
+            if batches.is_full(BYTES_PER_TOKEN * session.token_count) and not each.cursors.is_current_for(session):
+                await self._catch_up(each, session, _IndexLoad(None))
         for page in _split_outdated_into_pages(sessions, indexes):
             unsaved = {session.session_key: each for session, each in page if _is_worth_saving(each.cursors, session)}
             await self._catch_up_together(page)
@@ -296,10 +305,13 @@ class IndexCache(SessionCache[CachedIndex], IndexThread):
         """Fold what came since. Cursors move last: an interrupted fold is repeated, and folding is idempotent."""
         key, cursors = session.session_key, cached.cursors
         next_ordinal = cursors.next_ordinal
-        while session.next_ordinal - next_ordinal > PAGE_ROWS:
-            page = await self._reads.recall_page(key, next_ordinal, next_ordinal + PAGE_ROWS)
+        while session.next_ordinal - next_ordinal > UNMEASURED_ROWS_MAX:
+            end = await self._reads.recall_page_end(key, next_ordinal, next_ordinal + PAGE_ROWS)
+            if end >= session.next_ordinal:
+                break
+            page = await self._reads.recall_page(key, next_ordinal, end)
             await self._fold_in_slices(key, cached.index, RecallDelta(page, []), loading)
-            next_ordinal += PAGE_ROWS
+            next_ordinal = end
         delta = await self._reads.recall_delta(key, next_ordinal=next_ordinal, vectors_index=cursors.vectors_index)
         await self._fold_in_slices(key, cached.index, delta, loading)
         cached.cursors = cursors.advance(session, delta)
@@ -324,17 +336,18 @@ class IndexCache(SessionCache[CachedIndex], IndexThread):
 
 
 def _split_outdated_into_pages(sessions: Sequence[SessionRow], indexes: Sequence[CachedIndex]) -> Iterator[_Page]:
-    """Yield the indexes that are behind their sessions, for about PAGE_ROWS messages at a time."""
+    """Yield the indexes that are behind their sessions, for about PAGE_ROWS messages or one batch at a time."""
     page: _Page = []
-    rows = 0
+    rows = size_bytes = 0
     for session, each in zip(sessions, indexes, strict=True):
         if not each.cursors.is_current_for(session):
             page.append((session, each))
             rows += session.message_count  # all of them may have new vectors
-        if rows >= PAGE_ROWS:
+            size_bytes += BYTES_PER_TOKEN * session.token_count
+        if rows >= PAGE_ROWS or batches.is_full(size_bytes):
             yield page
             page = []
-            rows = 0
+            rows = size_bytes = 0
     if page:
         yield page
 

@@ -5,6 +5,7 @@ from itertools import count
 
 import pytest
 
+from engram.disk import batches
 from engram.events import Chunk, MessageAppended, MessageDeleted, MessageEmbedded
 from engram.projections.primary import recall_blobs
 from engram.projections.primary.recall_blobs import SessionPage
@@ -142,6 +143,23 @@ async def test_an_index_that_a_search_had_to_build_is_saved_unless_it_is_short(m
     await memory.saves.flush()
 
     assert [await memory.count_saved(each) for each in "ab"] == [PERSIST_ROWS_MIN, 0]
+
+
+async def test_an_index_reads_a_batch_of_bytes_at_a_time_and_ends_up_the_same(memory, monkeypatch) -> None:
+    await memory.add("a", 100)
+    session, read_page, counts = await memory.store.session("a", "default"), memory.store.recall_page, []
+    expected = (await memory.indexes.get_without_caching(session)).index.to_bytes()
+
+    async def count_page(*bounds):
+        counts.append(len(page := await read_page(*bounds)))
+        return page
+
+    monkeypatch.setattr(batches, "BYTES_MAX", 100)
+    monkeypatch.setattr(memory.store, "recall_page", count_page)
+    [together] = await memory.indexes.load_uncached([session])
+
+    assert (sum(counts) > 80, max(counts) < 30) == (True, True)
+    assert together.index.to_bytes() == expected
 
 
 async def test_sessions_that_are_indexed_together_are_saved_as_if_each_were_indexed_alone(memory, monkeypatch) -> None:
