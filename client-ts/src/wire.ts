@@ -210,6 +210,8 @@ export interface SessionMade {
   title?: string | null;
   /** With `preview`: the latest message. */
   last?: LastSaid | null;
+  /** With `preview`, for a single session and without `as_of`. */
+  erased?: ErasedMessages;
 }
 
 /** A session. */
@@ -245,6 +247,8 @@ export interface SessionView {
   title?: string | null;
   /** With `preview`: the latest message. */
   last?: LastSaid | null;
+  /** With `preview`, for a single session and without `as_of`. */
+  erased?: ErasedMessages;
 }
 
 /** How much a session holds. */
@@ -285,6 +289,17 @@ export interface LastSaid {
   text: string;
   /** When the message was said: the client's time, else when it was stored. */
   timestamp: string;
+}
+
+/**
+ * What was erased of a session's messages. It tells an app's copy of an erased message from one that was never
+ * stored.
+ */
+export interface ErasedMessages {
+  /** The number of erased messages. */
+  messages: number;
+  /** The number of messages after the last place at which one is erased; all if none is. */
+  followed_by: number;
 }
 
 /** A page of sessions. */
@@ -1027,8 +1042,8 @@ export interface SessionContextBody {
   /** What `last week` in the query is relative to. Default: the node's clock. */
   now?: string | null;
   /**
-   * The user's time zone by its IANA name, such as `Europe/Berlin`. Default: the offset of `now`, else that of the
-   * user's latest message that has one, else UTC.
+   * The user's time zone by its IANA name, such as `Europe/Berlin`, or an offset such as `+05:30`. Default, and for
+   * a browser's `Etc/Unknown`: the offset of `now`, else that of the user's latest message that has one, else UTC.
    */
   time_zone?: string | null;
   /**
@@ -1120,8 +1135,8 @@ export interface PromptBody {
   /** What `last week` in the query is relative to. Default: the node's clock. */
   now?: string | null;
   /**
-   * The user's time zone by its IANA name, such as `Europe/Berlin`. Default: the offset of `now`, else that of the
-   * user's latest message that has one, else UTC.
+   * The user's time zone by its IANA name, such as `Europe/Berlin`, or an offset such as `+05:30`. Default, and for
+   * a browser's `Etc/Unknown`: the offset of `now`, else that of the user's latest message that has one, else UTC.
    */
   time_zone?: string | null;
   /**
@@ -1202,8 +1217,8 @@ export interface ContextBody {
   /** What `last week` in the query is relative to. Default: the node's clock. */
   now?: string | null;
   /**
-   * The user's time zone by its IANA name, such as `Europe/Berlin`. Default: the offset of `now`, else that of the
-   * user's latest message that has one, else UTC.
+   * The user's time zone by its IANA name, such as `Europe/Berlin`, or an offset such as `+05:30`. Default, and for
+   * a browser's `Etc/Unknown`: the offset of `now`, else that of the user's latest message that has one, else UTC.
    */
   time_zone?: string | null;
   /**
@@ -1346,7 +1361,7 @@ export interface LookUpBody {
   profile?: boolean | null;
   /** What `last week` in the query is relative to. */
   now?: string | null;
-  /** The user's, by its IANA name. The default is as for a prompt. */
+  /** The user's; its forms and its default are as for a prompt. */
   time_zone?: string | null;
 }
 

@@ -10,7 +10,7 @@ from engram_client.owner_queries import FilesMode, RecallMode
 PrivateMode = Literal["never", "when_asked", "always"]
 
 TimeZone = str | ZoneInfo
-"""A text is an IANA name, such as "Europe/Berlin"."""
+"""A text is an IANA name, such as "Europe/Berlin", or an offset such as "+05:30"."""
 
 
 class PromptOptions(TypedDict, total=False):

@@ -249,6 +249,8 @@ class SessionMade(Result, frozen=True, kw_only=True, omit_defaults=True):
     secrets masked."""
     last: "LastSaid | None" = None
     """With `preview`: the latest message."""
+    erased: "ErasedMessages | None" = None
+    """With `preview`, for a single session and without `as_of`."""
 
 
 class SessionView(Result, frozen=True, kw_only=True, omit_defaults=True):
@@ -281,6 +283,8 @@ class SessionView(Result, frozen=True, kw_only=True, omit_defaults=True):
     secrets masked."""
     last: "LastSaid | None" = None
     """With `preview`: the latest message."""
+    erased: "ErasedMessages | None" = None
+    """With `preview`, for a single session and without `as_of`."""
 
 
 class Counts(Result, frozen=True, kw_only=True, omit_defaults=True):
@@ -325,6 +329,15 @@ class LastSaid(Result, frozen=True, kw_only=True, omit_defaults=True):
     """Its first 200 characters, in one line."""
     timestamp: str
     """When the message was said: the client's time, else when it was stored."""
+
+
+class ErasedMessages(Result, frozen=True, kw_only=True, omit_defaults=True):
+    """What was erased of a session's messages. It tells an app's copy of an erased message from one that was never stored."""
+
+    messages: int
+    """The number of erased messages."""
+    followed_by: int
+    """The number of messages after the last place at which one is erased; all if none is."""
 
 
 class SessionList(Result, frozen=True, kw_only=True, omit_defaults=True):
@@ -1042,8 +1055,8 @@ class SessionContextBody(Result, frozen=True, kw_only=True, omit_defaults=True):
     now: str | None = None
     """What `last week` in the query is relative to. Default: the node's clock."""
     time_zone: str | None = None
-    """The user's time zone by its IANA name, such as `Europe/Berlin`. Default: the offset of `now`, else that of the
-    user's latest message that has one, else UTC."""
+    """The user's time zone by its IANA name, such as `Europe/Berlin`, or an offset such as `+05:30`. Default, and for a
+    browser's `Etc/Unknown`: the offset of `now`, else that of the user's latest message that has one, else UTC."""
     today: bool | None = None
     """Adds the weekday and date. Default: true if `now` is given; for a context with `as_of`, only if its offset is not
     `Z` or `+00:00`, or if it repeats a trace of this node that had the date."""
@@ -1111,8 +1124,8 @@ class PromptBody(Result, frozen=True, kw_only=True, omit_defaults=True):
     now: str | None = None
     """What `last week` in the query is relative to. Default: the node's clock."""
     time_zone: str | None = None
-    """The user's time zone by its IANA name, such as `Europe/Berlin`. Default: the offset of `now`, else that of the
-    user's latest message that has one, else UTC."""
+    """The user's time zone by its IANA name, such as `Europe/Berlin`, or an offset such as `+05:30`. Default, and for a
+    browser's `Etc/Unknown`: the offset of `now`, else that of the user's latest message that has one, else UTC."""
     today: bool | None = None
     """Adds the weekday and date. Default: true if `now` is given; for a context with `as_of`, only if its offset is not
     `Z` or `+00:00`, or if it repeats a trace of this node that had the date."""
@@ -1172,8 +1185,8 @@ class ContextBody(Result, frozen=True, kw_only=True, omit_defaults=True):
     now: str | None = None
     """What `last week` in the query is relative to. Default: the node's clock."""
     time_zone: str | None = None
-    """The user's time zone by its IANA name, such as `Europe/Berlin`. Default: the offset of `now`, else that of the
-    user's latest message that has one, else UTC."""
+    """The user's time zone by its IANA name, such as `Europe/Berlin`, or an offset such as `+05:30`. Default, and for a
+    browser's `Etc/Unknown`: the offset of `now`, else that of the user's latest message that has one, else UTC."""
     today: bool | None = None
     """Adds the weekday and date. Default: true if `now` is given; for a context with `as_of`, only if its offset is not
     `Z` or `+00:00`, or if it repeats a trace of this node that had the date."""
@@ -1301,7 +1314,7 @@ class LookUpBody(Result, frozen=True, kw_only=True, omit_defaults=True):
     now: str | None = None
     """What `last week` in the query is relative to."""
     time_zone: str | None = None
-    """The user's, by its IANA name. The default is as for a prompt."""
+    """The user's; its forms and its default are as for a prompt."""
 
 
 class LookUpResult(Result, frozen=True, kw_only=True, omit_defaults=True):

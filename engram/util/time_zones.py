@@ -1,5 +1,6 @@
 """Local times of a user. Under daylight saving a zone's offset depends on the moment, so none is passed around."""
 
+import re
 from dataclasses import dataclass
 from datetime import UTC, date, datetime, time, timedelta, timezone, tzinfo
 from functools import cache
@@ -10,6 +11,12 @@ from engram.errors import InvalidError
 from engram.util.clock import DAY_MS, EPOCH
 
 MINUTE_MS: Final = 60_000
+
+_UNKNOWN_NAME: Final = "Etc/Unknown"
+"""What a browser reports if it cannot tell its system's zone."""
+
+_OFFSET: Final = re.compile(r"([+ -])([01][0-9]|2[0-3])(?::?([0-5][0-9]))?")
+"""`+05:30`, `+0530` or `-08`, as JavaScript's `Intl` allows. A query string turns a plus sign into a space."""
 
 _MILLISECOND: Final = timedelta(milliseconds=1)
 
@@ -42,14 +49,24 @@ class OverridingZone(tzinfo):
 
 
 @cache
-def load_time_zone(name: str) -> tzinfo:
-    """Return the zone with an IANA name, which may read files. Caches rely on getting the same object each time.
+def load_time_zone(name: str) -> tzinfo | None:
+    """Return the zone with an IANA name or a fixed offset, which may read files; None for `Etc/Unknown`.
+
+    Caches rely on getting the same object each time.
 
     Raises:
         InvalidError: The name is unknown.
     """
+    if name == _UNKNOWN_NAME:
+        return None
+    if offset := _OFFSET.fullmatch(name):
+        sign, hours, minutes = offset.groups("0")
+        offset_min = 60 * int(hours) + int(minutes)
+        return make_fixed_zone(-offset_min if sign == "-" else offset_min)
     if name not in _list_names():
-        raise InvalidError(f"time_zone is {name[:64]!r}; it takes an IANA name such as 'Europe/Berlin'")
+        raise InvalidError(
+            f"time_zone is {name[:64]!r}; it takes an IANA name such as 'Europe/Berlin', or an offset such as '+05:30'"
+        )
     return ZoneInfo(name)
 
 

@@ -74,8 +74,18 @@ def test_a_new_chat_has_the_users_latest_offset_and_a_past_prompt_keeps_its_own(
 
 
 @pytest.mark.parametrize(
+    ("name", "day"), [("+06:30", 27), ("+0630", 27), ("+05:30", 26), ("+06", 27), ("-08:00", 26), ("Etc/Unknown", 27)]
+)
+def test_a_browsers_offset_is_taken_and_its_unknown_zone_counts_as_none(user: User, name: str, day: int) -> None:
+    say(user, FALL, "2026-10-26T18:00:00Z")
+    say(user, "I am in Auckland.", "2026-11-01T07:00:00+13:00")
+
+    assert f"[2026-10-{day}] user: {FALL}" in str(say(user, QUESTION).prompt(time_zone=name))
+
+
+@pytest.mark.parametrize(
     "name",
-    ["", "Berlin", "Europe", "../../etc/passwd", "localtime", "+02:00", "a\0", pytest.param("x" * 999, id="long")],
+    ["", "Berlin", "Europe", "../../etc/passwd", "localtime", "+24:00", "+2", "Etc/Unknow", "a\0", pytest.param("x" * 999, id="long")],
 )
 def test_an_unknown_zone_is_named(user: User, name: str) -> None:
     with pytest.raises(InvalidError, match=r"time_zone is '.*'; it takes an IANA name"):

@@ -17,6 +17,7 @@ from engram.api.query_params import AgentIdParam, AsOfQuery, PageQuery, ReadQuer
 from engram.api.request_context import QueryContext, RequestContext
 from engram.api.route import ADD_DATA_PROBLEMS, READ_PROBLEMS, WRITE_PROBLEMS, Route
 from engram.api.schemas.resources import (
+    ErasedMessages,
     NewSession,
     SessionIfNew,
     SessionList,
@@ -132,6 +133,9 @@ async def get_session(context: QueryContext[SessionQuery]) -> Reply:
     """Return a session: its owner, its metadata and its counts."""
     row = await context.memory.whole_session(await require_session(context, context.path_params[0]))
     [view] = await _view_sessions(context, [row], with_preview=context.query.preview)
+    if context.query.preview and context.query.as_of is None:
+        erased_count, later_count = await context.memory.count_erased(row)
+        view.erased = ErasedMessages(messages=erased_count, followed_by=later_count)
     return json_reply(view)
 
 

@@ -385,6 +385,11 @@ export interface EntityView {
   attributes?: Record<string, string>;
 }
 
+export interface ErasedMessages {
+  messages: number;
+  followed_by: number;
+}
+
 export interface EventHistory {
   events: EventView[];
   next_cursor: string | null;
@@ -1392,6 +1397,7 @@ export interface SessionMade {
   abandoned?: GivenUp;
   title?: string | null;
   last?: LastSaid | null;
+  erased?: ErasedMessages;
 }
 
 export interface SessionQuestion {
@@ -1415,6 +1421,7 @@ export interface SessionView {
   abandoned: GivenUp;
   title?: string | null;
   last?: LastSaid | null;
+  erased?: ErasedMessages;
 }
 
 export interface SharedKnowledgeView {
