@@ -2,5 +2,6 @@
 
 export { storeLastResults } from "./ai_sdk/last_results.ts";
 export { engramMemory, type MemoryMiddleware, type MemoryOptions } from "./ai_sdk/middleware.ts";
-export { type AiSdkOptions, type ChatRequest, withMemory } from "./ai_sdk/model.ts";
+export type { ChatRequest } from "./ai_sdk/chat_request.ts";
+export { type AiSdkOptions, withMemory } from "./ai_sdk/model.ts";
 export { loadMessages, type LoadOptions } from "./ai_sdk/ui_messages.ts";

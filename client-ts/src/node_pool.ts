@@ -48,6 +48,13 @@ export class NodePool {
     else this.#readNode = url;
   }
 
+  /** Let later calls begin at another node than one that gave no answer. */
+  recordSilence(url: string): void {
+    const [following = url] = this.fallbacksAfter(url);
+    if (this.#leader === url) this.#leader = following;
+    if (this.#readNode === url) this.#readNode = following;
+  }
+
   /** Send writes to the leader that a forwarded response names, if its address is known, and has the same scheme. */
   recordLeader(advertisedUrls: string, forwardedBy: string): void {
     const { protocol } = new URL(forwardedBy);

@@ -1,5 +1,5 @@
 /** Memory for the OpenAI Agents SDK: `agent.clone({ model: withMemory(model, user.session("trip")) })`. */
 
 export type { WithMemoryOptions } from "./frameworks/prompted_chat.ts";
-export { withMemory } from "./openai_agents/model.ts";
+export { storeLastResults, withMemory } from "./openai_agents/model.ts";
 export { EngramSession } from "./openai_agents/session.ts";

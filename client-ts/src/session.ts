@@ -41,6 +41,7 @@ import {
   SESSION_NOTE_ROUTES,
 } from "./learning.ts";
 import { Mentions, SESSION_MENTION_ROUTES } from "./mentions.ts";
+import type { Outage } from "./outage.ts";
 import { defaultIfSessionMissing, Pages } from "./pagination.ts";
 import {
   buildContextCall,
@@ -532,6 +533,11 @@ export class Session {
   /** For adapters: log a warning about the program's code, unless the client has logged it before. */
   warnOnce(warning: string): void {
     this.#transport.warnOnce(warning);
+  }
+
+  /** For adapters: what the client knows of its node's absence. */
+  getOutage(): Outage {
+    return this.#transport.outage;
   }
 
   /** Return a call about this session that the node refuses if the session has another owner. */

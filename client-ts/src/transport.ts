@@ -5,7 +5,8 @@ import { type ApiCall, buildRequestTarget } from "./call.ts";
 import { StrangerError } from "./errors.ts";
 import { nameRequest } from "./idempotency.ts";
 import { NodePool } from "./node_pool.ts";
-import { ATTEMPT_TIMEOUT_MS, RetryState } from "./retry.ts";
+import { Outage } from "./outage.ts";
+import { RetryState } from "./retry.ts";
 import { GET_CLUSTER } from "./routes.ts";
 import { type BodyStream, send, type SendOutcome, sleep } from "./http.ts";
 import type { ClusterView, Problem } from "./wire.ts";
@@ -51,6 +52,7 @@ interface ClientState {
   /** The cluster that `seenIndex` belongs to; empty if no node has told. */
   seenCluster: string;
   nodes: NodePool;
+  outage: Outage;
   warnings: Set<string>;
 }
 
@@ -61,11 +63,16 @@ export class Transport {
 
   constructor(settings: TransportSettings, state?: ClientState) {
     this.#settings = settings;
-    this.#state = state ?? { seenIndex: 0, seenCluster: "", nodes: new NodePool(settings.urls), warnings: new Set() };
+    this.#state = state ??
+      { seenIndex: 0, seenCluster: "", nodes: new NodePool(settings.urls), outage: new Outage(), warnings: new Set() };
   }
 
   get seenIndex(): number {
     return this.#state.seenIndex;
+  }
+
+  get outage(): Outage {
+    return this.#state.outage;
   }
 
   /** Return a transport of the same client that also sends `extra` headers. */
@@ -180,7 +187,7 @@ export class Transport {
     this.#dropForeignIndex(outcome, headers);
     if (response.status !== 307 && response.type !== "opaqueredirect") return retry.onErrorResponse(outcome, hasKey);
     const { node } = retry;
-    const leader = await this.#resolveLeader(response, node, headers, signal);
+    const leader = await this.#resolveLeader(response, retry, headers, signal);
     if (hasKey && node.startsWith("https:") && leader.startsWith("http:")) {
       throw new StrangerError(`${node} sends writes to ${leader}, which would get the key without TLS: ask that one over TLS`);
     }
@@ -198,14 +205,14 @@ export class Transport {
    */
   async #resolveLeader(
     response: Response,
-    node: string,
+    { node, idleTimeoutMs }: RetryState,
     headers: Record<string, string>,
     signal?: AbortSignal,
   ): Promise<string> {
     const location = response.headers.get("Location");
     const redirectOrigin = location ? new URL(location, node).origin : "";
     if (this.#state.nodes.urls.includes(redirectOrigin)) return redirectOrigin;
-    const request = { url: node + GET_CLUSTER[1], init: { method: "GET", headers }, idleTimeoutMs: ATTEMPT_TIMEOUT_MS, signal };
+    const request = { url: node + GET_CLUSTER[1], init: { method: "GET", headers }, idleTimeoutMs, signal };
     const outcome = await this.#send(request);
     const cluster = "response" in outcome && outcome.response.ok ? tryParseJson<ClusterView>(outcome.text) : undefined;
     const { members = [], leader_id = null } = cluster ?? {};

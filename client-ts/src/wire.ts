@@ -1361,7 +1361,7 @@ export interface LookUpBody {
   profile?: boolean | null;
   /** What `last week` in the query is relative to. */
   now?: string | null;
-  /** The user's; its forms and its default are as for a prompt. */
+  /** The user's, as for a prompt. */
   time_zone?: string | null;
 }
 

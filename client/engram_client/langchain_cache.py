@@ -43,15 +43,25 @@ def choose_marker_form(model: object, *, cache_markers: bool | None) -> MarkerFo
 
 
 def _find_marker_form(model: object) -> MarkerForm | None:
-    kind = str(getattr(model, "_llm_type", ""))  # every chat model must have it, and wrappers pass it on
+    kind = str(getattr(model, "_llm_type", "")).lower()  # every chat model must have it, and wrappers pass it on
     if is_claude(kind):
         return "anthropic"
-    is_cached = caches_on_any_route(
-        *(getattr(model, name, None) for name in ("base_model_id", "model_id", "model_name", "model"))
-    )
+    names = [getattr(model, name, None) for name in ("base_model_id", "model_id", "model_name", "model")]
+    deployments = _list_deployments(model, names)
+    is_cached = all(map(caches_on_any_route, deployments)) if deployments else caches_on_any_route(*names)
     if "bedrock" in kind:
         return "bedrock" if is_cached and "converse" in kind else None
-    return "litellm" if is_cached and "litellm" in kind else "openai"
+    if is_cached and "litellm" in kind:
+        return "litellm"
+    return None if is_claude(*names, *deployments) else "openai"
+
+
+def _list_deployments(model: object, names: Sequence[object]) -> list[str]:
+    """Return the models to which LiteLLM's router may send a request. Its own name for them can be anything."""
+    router: Any = getattr(model, "router", None)
+    entries = router.registry().all() if hasattr(router, "registry") else getattr(router, "model_list", None) or ()
+    name = next(filter(None, names), None)
+    return [entry["litellm_params"]["model"] for entry in entries if entry.get("model_name") == name]
 
 
 def convert_markers(turns: Sequence[Json]) -> list[Json]:

@@ -5,7 +5,7 @@ fields that the node counts. If the prompt has them, and the reply is unchanged,
 """
 
 from base64 import b64encode
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from hashlib import sha256
 from typing import Any, Final
 
@@ -19,11 +19,15 @@ from langchain_core.messages import (
 )
 from langchain_core.messages.tool import default_tool_parser
 
+from engram_client.chat_comparison import Line, describe_step, describe_words
 from engram_client.chat_history import HistoryEntry, Json, to_engram_messages
+from engram_client.framework_look_ups import UNAVAILABLE
 from engram_client.framework_messages import ORIGINAL_BYTES_MAX, WITHHELD_TEXT, wrap_framework_message
 from engram_client.http.call import encode_json
 from engram_client.langchain_blocks import decode_block, encode_block
+from engram_client.message_limits import fit_message, mend_texts
 from engram_client.model_families import build_thinking_fields
+from engram_client.prompt import MEMORY_TOOL
 from engram_client.run_system import mark_run_system
 from engram_client.wire import Role
 
@@ -44,9 +48,8 @@ _REPLY_FIELDS: Final = ("content", "tool_calls", "thinking_blocks", "reasoning_i
 
 def encode_message(message: BaseMessage) -> list[Json]:
     """Return the engram message for one of LangChain, or several for a long one."""
-    return to_engram_messages(
-        FRAMEWORK, message_to_dict(message), role=ROLES.get(message.type, "assistant"), text=str(message.text)
-    )
+    value, text = mend_texts(message_to_dict(message)), mend_texts(str(message.text))
+    return to_engram_messages(FRAMEWORK, value, role=ROLES.get(message.type, "assistant"), text=text)
 
 
 def decode_entry(entry: HistoryEntry) -> BaseMessage:
@@ -75,28 +78,62 @@ def encode_for_prompt(message: BaseMessage) -> list[Json]:
     if first.get("tool_calls"):
         fields |= _build_thinking_fields(message)
     elif first["role"] != "assistant" and _list_other_blocks(message):
-        fields["content"] = list(map(encode_block, message.content))
+        fields["content"] = list(map(encode_block, mend_texts(message.content)))
         if pieces or len(encode_json({**first, **fields})) > ORIGINAL_BYTES_MAX:
-            return [{"role": first["role"], **fields}]  # a large picture fits only once
+            return [fit_message({"role": first["role"], **fields})]  # a large picture fits only once
     if fields["id"]:
         pieces = [{**piece, "id": f"{fields['id']}#{number}"} for number, piece in enumerate(pieces, 1)]
-    return [{**first, **fields}, *pieces]
+    return [mend_texts({**first, **fields}), *pieces]
 
 
 def encode_run_system(message: BaseMessage) -> list[Json]:
     """Return the engram message for a system message that opens a run."""
-    wrapped = wrap_framework_message(FRAMEWORK, message_to_dict(message), role="system", text="")
+    wrapped = wrap_framework_message(FRAMEWORK, mend_texts(message_to_dict(message)), role="system", text="")
     return [mark_run_system(wrapped, "system")]
 
 
 def encode_withheld(message: BaseMessage) -> list[Json]:
     """Return the engram messages for one that only LangChain's history shows. Its own id stays free for a retry."""
     role = ROLES.get(message.type, "assistant")
-    pieces = to_engram_messages(FRAMEWORK, message_to_dict(message), role=role, text=WITHHELD_TEXT)
+    pieces = to_engram_messages(FRAMEWORK, mend_texts(message_to_dict(message)), role=role, text=WITHHELD_TEXT)
     return [
         {**piece, "id": f"{derive_message_id(message)}#held{number}", "private": True}
         for number, piece in enumerate(pieces)
     ]
+
+
+def describe_line(message: BaseMessage, as_stored: Callable[[str], str]) -> Line:
+    """Return what is compared of a message."""
+    if isinstance(message, ToolMessage):
+        return describe_step("result", [message.tool_call_id])
+    if isinstance(message, AIMessage) and message.tool_calls:
+        return describe_step("call", (call["id"] for call in message.tool_calls))
+    if message.type in {"human", "ai"}:
+        return describe_words("question" if message.type == "human" else "answer", str(message.text), as_stored)
+    return Line("other")
+
+
+def outline_message(message: BaseMessage) -> Json:
+    """Return a message's role and content as a prompt would have them."""
+    content = message.content if isinstance(message.content, str) else list(map(encode_block, message.content))
+    return {"role": ROLES.get(message.type), "content": content, "tool_call_id": getattr(message, "tool_call_id", None)}
+
+
+def prepare_without_prompt(messages: Sequence[BaseMessage], rejected_ids: Sequence[str]) -> list[Any]:
+    """Return an agent's own messages for its model: without rejected ones, empty look-ups, and thinking that is bound to a prompt."""
+    replies = [message for message in messages if isinstance(message, AIMessage)]
+    look_up_ids = {call["id"] for reply in replies for call in reply.tool_calls if call["name"] == MEMORY_TOOL}
+    prepared = []
+    for message in messages:
+        update: dict[str, Any] = {}
+        if message.id in rejected_ids:
+            update = {"content": WITHHELD_TEXT}
+        elif isinstance(message, ToolMessage) and message.tool_call_id in look_up_ids and not message.content:
+            update = {"content": UNAVAILABLE}
+        elif isinstance(message, AIMessage) and "thinking_blocks" in _build_thinking_fields(message):
+            update = {"content": str(message.text), "additional_kwargs": {}}
+        prepared.append(message.model_copy(update=update) if update else message)
+    return prepared
 
 
 def _list_other_blocks(message: BaseMessage) -> list[Json]:

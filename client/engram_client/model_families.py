@@ -1,4 +1,4 @@
-"""Knows a model's family by its names, whatever cloud, gateway or fallback carries it. Every adapter asks here. Pure."""
+"""Knows a model's family by its names and its replies, whatever cloud, gateway or fallback carries it. Every adapter asks here. Pure."""
 
 import re
 from collections.abc import Callable, Mapping, Sequence
@@ -26,6 +26,14 @@ def build_thinking_fields(
     """Return the field that stores a reply's thinking. By it the node knows Claude's, which needs an unchanged prompt."""
     if not blocks:
         return {}
-    if is_claude(*names):
-        return {"thinking_blocks": list(map(to_claude_block, blocks))}
+    claude_blocks = list(map(to_claude_block, blocks))
+    # The name of a Bedrock profile tells of no model.
+    is_signed = any(block.get("type") == "thinking" and block.get("signature") for block in claude_blocks)
+    if is_claude(*names) or (is_signed and any("bedrock" in str(name) for name in names)):
+        return {"thinking_blocks": claude_blocks}
     return {"reasoning_items": list(blocks)}
+
+
+def drop_claude_thinking(message: Block) -> Block:
+    """Return the engram message for a reply that was not given to a prompt. Claude would refuse its thinking in one."""
+    return {name: value for name, value in message.items() if name != "thinking_blocks"}

@@ -3,9 +3,10 @@
 The items of a run are messages of the Responses API, which a node accepts as they are. So contexts and searches include them, tool
 calls too.
 
-A message with over 1 MiB of text is refused, whereas the other adapters split it.
+A message with over 1 MiB of text is refused, and under `with_prompt` shortened, whereas the other adapters split it.
 
-Under `with_prompt`, the SDK does not load the history, so `to_input_list()` has only the current run. Of an agent that
+Under `with_prompt`, the SDK does not load the history, so `to_input_list()` has only the current run. An app that keeps the
+chat may pass all of it as input: the session takes what follows its own last turn. Of an agent that
 runs as a tool, only the result is stored. Reasoning that was stored without `with_prompt` is not sent back.
 
 An agent with `tools=with_memory_tool(...)` can call `search_memory`, unless it runs as a tool. A look-up takes

@@ -6,7 +6,8 @@ calls it before the session has the question.
 
 import asyncio
 import logging
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
+from contextlib import nullcontext
 from dataclasses import replace
 from itertools import groupby, takewhile
 from secrets import token_hex
@@ -21,12 +22,17 @@ from agents.run import CallModelData, ModelInputData
 from engram_client import openai_agents_claude as claude
 from engram_client import run_system
 from engram_client.asynchronous.session import AsyncSession
+from engram_client.call_context import renew_files
+from engram_client.chat_comparison import ChatComparison, Line, describe_step, describe_words, mark_continuation
 from engram_client.errors import EngramError
 from engram_client.framework_look_ups import explain_placeholders
 from engram_client.framework_messages import WITHHELD_TEXT
+from engram_client.message_limits import fit_message, mend_texts
 from engram_client.openai_agents_guardrails import Check, WatchedGuardrails
 from engram_client.openai_agents_look_ups import add_tool_to_step, has_memory_tool, has_own_search, uses_memory_tool
+from engram_client.outage import SHORT_WAIT_S
 from engram_client.prompt_options import PromptOptions, resolve_prompt_options
+from engram_client.run_memory import RunMemory, async_read_erasures
 from engram_client.wire import MessageView
 
 Item = Mapping[str, Any]
@@ -84,6 +90,7 @@ class PromptedRun:
         self._to_message = to_message
         self._to_item = to_item
         self._options = options
+        self._run_memory = RunMemory(memory, options)
         self._is_first_call = False
         self._agent: object = None
         self._first_items: Sequence[Item] = ()
@@ -91,6 +98,9 @@ class PromptedRun:
         self._is_input_stored_early = False
         self._last_added: Sequence[Item] = ()
         self._opening_count = 0
+        self._new_count = 0
+        """How many of the input's last items the session lacks."""
+        self._continues_chat = False
         self._system_texts: Sequence[str] | None = None
         self._input: Sequence[Item] = ()
         self._input_ids: Sequence[str] = ()
@@ -134,21 +144,42 @@ class PromptedRun:
         await self._history.clear_session()
 
     async def _begin_run(self, _history: list[Any], new_items: list[Any]) -> list[Any]:
+        self._run_memory = RunMemory(self._memory, self._options)
+        self._is_first_call = True
+        self._input = new_items
+        self._unstored_input = new_items
+        self._is_input_stored_early = False
+        self._input_ids = ()
+        self._unanswered = ()
+        self._guardrails.begin_run()
+        self._rejection = None
+        self._writing = asyncio.Lock()  # the last run may have had another event loop
+        await self._run_memory.async_attempt(lambda: self._compare_input(new_items))
+        return new_items
+
+    async def _compare_input(self, new_items: Sequence[Item]) -> None:
+        """Read what the session has before the run, and find which of the run's input it lacks."""
         stored = await self._read_both_ends()
         self._opening_count = len(list(takewhile(_read_system_text, new_items)))
         if not run_system.can_replace_system(stored, has_question=len(new_items) > self._opening_count):
             self._opening_count = 0
         self._system_texts = self._list_system_texts(stored, new_items[: self._opening_count])
         self._unanswered = _list_unanswered_inputs(stored)
-        self._is_first_call = True
-        self._input = new_items
-        self._unstored_input = new_items
-        self._is_input_stored_early = False
-        self._input_ids = ()
-        self._guardrails.begin_run()
-        self._rejection = None
-        self._writing = asyncio.Lock()  # the last run may have had another event loop
-        return new_items
+        latest = stored[-run_system.LATEST_MESSAGES :]
+        lines = [(view, _describe_line(self._to_item(view) or {}, str)) for view in latest]
+        comparison = ChatComparison(
+            latest, lines, [_describe_line(each, self._run_memory.as_stored) for each in new_items]
+        )
+        comparison.refuse_fork()
+        erased = await async_read_erasures(self._memory) if comparison.needs_erasures else None
+        self._new_count = len(new_items) - max(self._opening_count, comparison.find_start(erased, adopts_any=True))
+        self._continues_chat = comparison.continues_chat
+        self._unstored_input = self._drop_stored(new_items)
+        self._is_input_stored_early = bool(new_items) and not self._unstored_input
+
+    def _drop_stored(self, items: Sequence[Item]) -> Sequence[Item]:
+        """Return the run's input, or the runner's copy of it, without the history that the session has."""
+        return [*items[: self._opening_count], *items[max(self._opening_count, len(items) - self._new_count) :]]
 
     async def _read_both_ends(self) -> list[MessageView]:
         """Return the messages among which the current system messages are."""
@@ -168,15 +199,25 @@ class PromptedRun:
         return [text for text in map(_read_system_text, [*kept, *opening]) if text not in on_top]
 
     async def _store(self, items: Sequence[Item]) -> None:
-        await await_session_mutation(self._write(items))
+        memory = self._run_memory
+        is_answer = not self._unstored_input and any(_describe_line(each, str).kind == "answer" for each in items[-1:])
+        if memory.error and not is_answer:
+            return  # a later run catches up, if the app sends its chat
+        items = claude.drop_thinking(items) if memory.error else items
+        with memory.keeping_answer() if is_answer else nullcontext():
+            await _finish_write(memory.async_attempt(lambda: self._write(items)))
 
     async def _write(self, items: Sequence[Item]) -> None:
         async with self._writing:
             if self._find_rejection(items) and not self._unstored_input:
                 return
+            if self._unstored_input:
+                items = self._drop_stored(items)
+                items = claude.drop_thinking(items) if self._continues_chat else items  # missed turns had no prompt
             messages = self._encode_input(items) if self._unstored_input else map(self._to_message, items)
             written = await self._memory.add_all(
-                {**message, "id": _choose_message_id(item)} for message, item in zip(messages, items, strict=True)
+                fit_message({**message, "id": _choose_message_id(item)})
+                for message, item in zip(messages, items, strict=True)
             )
             if self._unstored_input:
                 self._input_ids = [each.id for each in written if each.status == "created"]
@@ -190,7 +231,8 @@ class PromptedRun:
                 aside = {**message["data"]["aside"], "content": item["content"]}
                 yield run_system.mark_run_system({**message, "data": {"aside": aside}}, item["role"])
             elif item.get("role") == "user":
-                yield {**message, "data": {**message["data"], _INPUT_FIELD: True}}
+                question = {**message, "data": {**message["data"], _INPUT_FIELD: True}}
+                yield mark_continuation(question) if self._continues_chat else question
             else:
                 yield message
 
@@ -240,34 +282,47 @@ class PromptedRun:
         count = len(ids) + len(self._unstored_input) - len(opening)
         self._input_ids = ()
         self._unstored_input = ()
+        if self._run_memory.error and not ids:
+            return
         placeholder = {"role": "user", "content": WITHHELD_TEXT, "private": True}
         await self._memory.add_all([*self._encode_input(opening), *[placeholder] * count])
         await self._erase(ids)
 
     async def _build_model_input(self, call: CallModelData[Any]) -> ModelInputData:
-        if not (self._is_first_call or await self._is_own_call(call)):
-            return replace(call.model_data, input=_explain_look_ups(call.agent, call.model_data.input))
-        self._is_first_call = False
-        self._agent = call.agent
-        self._first_items = call.model_data.input[:1]
-        _refuse_handoff_filters(call.agent.handoffs)
-        self._guardrails.check_seen(call.agent)
-        if self._unstored_input:
+        memory = self._run_memory
+        if not (self._is_first_call or memory.error or await memory.async_attempt(lambda: self._is_own_call(call))):
+            return self._pass_on(call)
+        if self._is_first_call or not memory.error:
+            self._is_first_call = False
+            self._agent = call.agent
+            self._first_items = call.model_data.input[:1]
+            _refuse_handoff_filters(call.agent.handoffs)
+            self._guardrails.check_seen(call.agent)
+        if self._unstored_input and not memory.error:
             await self._store(self._unstored_input)
             self._is_input_stored_early = True
-        if self._system_texts is None:  # a resumed run
-            self._system_texts = self._list_system_texts(await self._read_both_ends(), ())
-        system = "\n\n".join(filter(None, [call.model_data.instructions, *self._system_texts]))
         await self._stop_if_rejected(call.model_data.input)
-        items = await self._read_prompt(call, system)
+        items = None if memory.error else await memory.async_attempt(lambda: self._read_prompt(call))
         await self._stop_if_rejected(call.model_data.input)
+        if items is None:
+            return self._pass_on(call)
+        memory.record_prompt()
         match items:
             case [{"role": "system", "content": str(instructions)}, *conversation]:
                 return ModelInputData(conversation, instructions)
             case _:  # instructions cannot have a cache marker
                 return ModelInputData(items, None)
 
-    async def _read_prompt(self, call: CallModelData[Any], system: str) -> list[Any]:
+    def _pass_on(self, call: CallModelData[Any]) -> ModelInputData:
+        """Return the runner's own input. Without memory, it lacks Claude's thinking, which is bound to the earlier prompts."""
+        items = _explain_look_ups(call.agent, call.model_data.input)
+        self._run_memory.refuse_unredacted(lambda: [call.model_data.instructions, items])
+        return replace(call.model_data, input=claude.drop_thinking(items) if self._run_memory.error else items)
+
+    async def _read_prompt(self, call: CallModelData[Any]) -> list[Any]:
+        if self._system_texts is None:  # a resumed run
+            self._system_texts = self._list_system_texts(await self._read_both_ends(), ())
+        system = mend_texts("\n\n".join(filter(None, [call.model_data.instructions, *self._system_texts])))
         agent = call.agent
         options = resolve_prompt_options(self._options, call.context)
         options["memory_tool"] = uses_memory_tool(agent, option=options.get("memory_tool"))
@@ -275,7 +330,8 @@ class PromptedRun:
         if is_for_claude and options.get("cache_markers") is None:
             options["cache_markers"] = not claude.sets_own_markers(agent, self._config)
         prompt = await self._memory.prompt("responses", system=system or None, **options)
-        items = list(map(_restore_item_id, prompt["input"]))
+        sent: Sequence[Item] = call.model_data.input
+        items = list(map(_restore_item_id, renew_files(prompt["input"], lambda: self._run_memory.as_stored(sent))))
         if is_for_claude:
             items = claude.move_marker_to_question(items)
         if not options["memory_tool"]:
@@ -296,6 +352,29 @@ class PromptedRun:
         if _share_a_call(items, self._last_added):
             return True
         return _share_a_call(items, await self.get_items(_COMPARED_ITEMS_MAX))  # a resumed run may have added nothing
+
+
+async def _finish_write(write: Awaitable[object]) -> None:
+    """Complete a write that is cancelled, as the SDK requires, but do not wait long for a node that is away."""
+    task = asyncio.ensure_future(write)  # noqa: TID251 - a TaskGroup would cancel it at once
+    try:
+        await asyncio.shield(task)
+    except asyncio.CancelledError:
+        await await_session_mutation(asyncio.wait([task], timeout=SHORT_WAIT_S))
+        if not task.cancel() and not task.cancelled():
+            task.exception()  # else asyncio would log it
+        raise
+
+
+def _describe_line(item: Item, as_stored: Callable[[str], str]) -> Line:
+    """Return what is compared of an item."""
+    if call_id := item.get("call_id"):
+        return describe_step("result" if "output" in item else "call", [call_id])
+    content = item.get("content") or ""
+    text = content if isinstance(content, str) else "".join(part.get("text") or "" for part in content)
+    if item.get("role") not in {"user", "assistant"} or text == WITHHELD_TEXT:
+        return Line("other")
+    return describe_words("question" if item["role"] == "user" else "answer", text, as_stored)
 
 
 def _check_config(config: object) -> None:

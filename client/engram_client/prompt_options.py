@@ -1,10 +1,12 @@
 """The options of `prompt` that a framework's hook passes on."""
 
+import inspect
 from collections.abc import Callable, Collection, Iterable
 from datetime import datetime
 from typing import Any, Literal, TypedDict
 from zoneinfo import ZoneInfo
 
+from engram_client.errors import EngramError
 from engram_client.owner_queries import FilesMode, RecallMode
 
 PrivateMode = Literal["never", "when_asked", "always"]
@@ -32,6 +34,11 @@ class PromptOptions(TypedDict, total=False):
     today: bool | None
     profile: bool
     files: FilesMode | None
+    on_error: Callable[[EngramError], object] | None
+    """Lets a run go on while the node is away: it is called with the error, and the model gets the app's own messages.
+
+    A request then waits two seconds at most. A wrong key or argument still stops the run.
+    """
 
 
 def check_prompt_options(options: PromptOptions) -> None:
@@ -40,11 +47,17 @@ def check_prompt_options(options: PromptOptions) -> None:
     for name in options:
         if name not in names:
             raise TypeError(f"{name!r} is no option of this prompt; it takes {', '.join(names)}")
+    on_error = options.get("on_error")
+    if on_error is not None and (not callable(on_error) or inspect.iscoroutinefunction(on_error)):
+        raise TypeError(
+            f"on_error is {on_error!r:.200}; it takes a function that is not async, such as logging.warning"
+        )
 
 
 def resolve_prompt_options(options: PromptOptions, run_context: object) -> dict[str, Any]:
     """Return the arguments of `prompt` for one run."""
-    return {name: value(run_context) if callable(value) else value for name, value in options.items()}
+    of_prompt = {name: value for name, value in options.items() if name != "on_error"}
+    return {name: value(run_context) if callable(value) else value for name, value in of_prompt.items()}
 
 
 def list_names(names: Collection[str]) -> list[str]:

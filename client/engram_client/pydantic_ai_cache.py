@@ -87,7 +87,9 @@ def _list_content(question: Any) -> list[Any]:
 
 
 def _takes_claude_markers(model: Model) -> bool:
-    return model.system in _PROVIDERS and is_claude(model.system, model.model_name)
+    # The name of a Bedrock profile tells of no model.
+    family = model.profile.get("bedrock_thinking_variant")
+    return model.system in _PROVIDERS and is_claude(model.system, model.model_name, family)
 
 
 def _takes_markers(model: Model) -> bool:

@@ -6,7 +6,7 @@ gets Pydantic AI's own message back.
 """
 
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import replace
 from typing import Any, Final
 
@@ -21,15 +21,20 @@ from pydantic_ai.messages import (
     RetryFeedbackPart,
     TextContent,
     TextPart,
+    ThinkingPart,
     ToolCallPart,
     ToolReturnPart,
     UserPromptPart,
 )
 
+from engram_client.chat_comparison import Line, describe_step, describe_words
 from engram_client.chat_history import HistoryEntry, Json, to_engram_messages
+from engram_client.framework_look_ups import UNAVAILABLE
 from engram_client.framework_messages import ORIGINAL_BYTES_MAX
 from engram_client.http.call import encode_json
+from engram_client.message_limits import fit_message, mend_texts
 from engram_client.model_families import build_thinking_fields
+from engram_client.prompt import MEMORY_TOOL
 from engram_client.wire import Role
 
 FRAMEWORK: Final = "pydantic_ai"
@@ -46,6 +51,7 @@ _REPLY_FIELDS: Final = ("content", "tool_calls", "thinking_blocks", "reasoning_i
 
 def encode_message(message: ModelMessage) -> list[Json]:
     """Return the engram message for one of Pydantic AI, or several for a long one."""
+    message = mend_texts(message)
     value = _dump(message)
     return to_engram_messages(FRAMEWORK, value, role=_infer_role(message), text="\n".join(_extract_texts(message)))
 
@@ -91,6 +97,7 @@ def split_requests(messages: Iterable[ModelMessage]) -> Iterator[ModelMessage]:
 
 def encode_for_prompt(message: ModelMessage) -> list[Json]:
     """Return the engram messages for one of `split_requests`, with its files and thinking where a prompt finds them."""
+    message = mend_texts(message)
     if isinstance(message, ModelResponse):
         first, *pieces = encode_message(message)
         return [{**first, **_build_call_fields(message)}, *pieces]
@@ -104,8 +111,47 @@ def encode_for_prompt(message: ModelMessage) -> list[Json]:
         return [{**first, **fields}, *pieces]
     fields["content"] = content
     if pieces or len(encode_json({**first, **fields})) > ORIGINAL_BYTES_MAX:
-        return [fields]  # a large picture fits only once
+        return [fit_message(fields)]  # a large picture fits only once
     return [{**first, **fields}]
+
+
+def describe_line(message: ModelMessage, as_stored: Callable[[str], str]) -> Line:
+    """Return what is compared of a message of `split_requests`."""
+    if isinstance(message, ModelResponse):
+        if message.tool_calls:
+            return describe_step("call", (call.tool_call_id for call in message.tool_calls))
+        return describe_words("answer", "".join(_extract_texts(message)), as_stored)
+    part = message.parts[-1]
+    if isinstance(part, UserPromptPart):
+        return describe_words("question", "".join(_extract_texts(message)), as_stored)
+    return describe_step("result", [getattr(part, "tool_call_id", None)])
+
+
+def outline_messages(messages: Iterable[ModelMessage]) -> list[Json]:
+    """Return the roles and contents of messages as a prompt would have them."""
+    outlines: list[Json] = []
+    for message in map(mend_texts, split_requests(messages)):
+        if isinstance(message, ModelResponse):
+            outlines.append({"role": "assistant", "content": "".join(_extract_texts(message))})
+            continue
+        part = message.parts[-1]
+        call_id = part.tool_call_id if isinstance(part, ToolReturnPart) else None
+        outlines.append({"role": _infer_role(message), "content": _encode_content(part), "tool_call_id": call_id})
+    return outlines
+
+
+def prepare_without_prompt(message: Any) -> ModelMessage:
+    """Return an agent's own message for its model: without an empty look-up, or thinking that is bound to a prompt."""
+    parts = [
+        replace(part, content=UNAVAILABLE)
+        if isinstance(part, ToolReturnPart) and part.tool_name == MEMORY_TOOL and not part.content
+        else part
+        for part in message.parts
+    ]
+    if isinstance(message, ModelResponse) and "thinking_blocks" in _build_thinking_fields(message):
+        parts = [part for part in parts if not isinstance(part, ThinkingPart)]
+    prepared: ModelMessage = replace(message, parts=parts)
+    return prepared
 
 
 def join_texts(content: str | Sequence[Json] | None) -> str:
@@ -123,12 +169,15 @@ def _dump(message: ModelMessage) -> Json:
 def _build_call_fields(reply: ModelResponse) -> Json:
     if not reply.tool_calls:
         return {}
-    fields: dict[str, Any] = {"tool_calls": list(map(_encode_call, reply.tool_calls))}
+    return {"tool_calls": list(map(_encode_call, reply.tool_calls)), **_build_thinking_fields(reply)}
+
+
+def _build_thinking_fields(reply: ModelResponse) -> Json:
     others = [part for part in reply.parts if not isinstance(part, TextPart | ToolCallPart)]
     if not others:
-        return fields
+        return {}
     parts = list(map(_drop_nulls, _dump(ModelResponse(others))["parts"]))
-    return fields | build_thinking_fields(parts, _to_claude_block, reply.provider_name, reply.model_name)
+    return build_thinking_fields(parts, _to_claude_block, reply.provider_name, reply.model_name)
 
 
 def _encode_call(call: ToolCallPart) -> Json:
@@ -261,8 +310,8 @@ class TurnDecoder:
 
     def _decode_result(self, name: str, call_id: str, content: str | Sequence[Json]) -> ToolReturnPart:
         for part in reversed(self._results[call_id]):
-            if part.tool_name == name and _encode_content(part) == content:
-                return part
+            if part.tool_name == name and _encode_content(mend_texts(part)) == content:
+                return mend_texts(part)
         return ToolReturnPart(name, content if isinstance(content, str) else list(map(_decode_item, content)), call_id)
 
 

@@ -20,7 +20,11 @@ from pydantic_ai.messages import (
 from pydantic_ai.models import ModelRequestContext
 
 from engram_client.asynchronous.session import AsyncSession
-from engram_client.chat_history import ChatHistory
+from engram_client.call_context import AddedContext, insert_context, renew_files, split_context
+from engram_client.chat_comparison import ChatComparison, mark_continuation
+from engram_client.chat_history import ChatHistory, Json
+from engram_client.message_limits import mend_texts
+from engram_client.model_families import drop_claude_thinking
 from engram_client.prompt import MEMORY_TOOL
 from engram_client.prompt_options import PromptOptions, resolve_prompt_options
 from engram_client.pydantic_ai_cache import caches_by_default, choose_marker, enable_caching
@@ -30,10 +34,14 @@ from engram_client.pydantic_ai_messages import (
     FRAMEWORK,
     TurnDecoder,
     decode_entry,
+    describe_line,
     encode_for_prompt,
     join_texts,
+    outline_messages,
+    prepare_without_prompt,
     split_requests,
 )
+from engram_client.run_memory import RunMemory, async_read_erasures
 
 _EARLIER_MESSAGES_MAX: Final = 50
 """So many are read when a run begins: to recognize its input, and for the thinking of earlier runs."""
@@ -45,6 +53,7 @@ class PromptedRun:
     def __init__(self, session: AsyncSession, options: PromptOptions) -> None:
         self._session = session
         self._options = options
+        self._memory = RunMemory(session, options)
         self._has_begun = False
         self._earlier: Sequence[ModelMessage] = ()
         self._stored_replies: set[object] = set()
@@ -58,20 +67,31 @@ class PromptedRun:
             self._enqueued += [part.content for part in _list_user_parts(pending.messages)]
 
     async def build_request(self, ctx: RunContext[Any], request: ModelRequestContext) -> ModelRequestContext:
-        """Store what is new in `request`, and return it with the prompt for its messages."""
+        """Store what is new in `request`, and return it with the prompt for its messages, if the node gives one."""
+        memory = self._memory
+        if memory.error is None and (prompted := await memory.async_attempt(lambda: self._apply_prompt(ctx, request))):
+            memory.record_prompt()
+            return prompted
+        memory.refuse_unredacted(lambda: outline_messages(request.messages))
+        request = replace(request, messages=list(map(prepare_without_prompt, request.messages)))
+        return offer_memory_tool(request, ()) if self._options.get("memory_tool") else request
+
+    async def _apply_prompt(self, ctx: RunContext[Any], request: ModelRequestContext) -> ModelRequestContext:
         history, additions = _split_additions(request.messages, ctx.messages)
+        history, contexts = _split_contexts(history, ctx.messages)
         history = [_attach_tool_content(message, ctx.run_id, [ctx.prompt, *self._enqueued]) for message in history]
         await self._store(history, ctx.run_id)
         opening = _list_opening(history)
         instructions = request.model_request_parameters.instruction_parts or []
-        system = "\n\n".join(part.content for part in [*opening, *instructions]).strip()
+        system = mend_texts("\n\n".join(part.content for part in [*opening, *instructions]).strip())
         options = resolve_prompt_options(self._options, ctx)
         if options.get("cache_markers") is None:
             options["cache_markers"] = caches_by_default(request)
         prompt = await self._session.prompt(system=system or None, **options)
         if options.get("memory_tool"):
             request = offer_memory_tool(request, prompt.get("tools", ()))
-        turns = list(prompt["messages"])
+        turns = renew_files(prompt["messages"], lambda: self._memory.as_stored(outline_messages(history)))
+        turns = insert_context(turns, [AddedContext(*map(self._memory.as_stored, each)) for each in contexts])
         if turns[0]["role"] == "system":
             request = _add_instructions(request, join_texts(turns.pop(0)["content"]).replace(system, "", 1).strip())
         messages = TurnDecoder([*self._earlier, *history], choose_marker(request)).decode(turns)
@@ -84,22 +104,43 @@ class PromptedRun:
         """Store the end of a run. A question that never reached the model may have been rejected, and is left out."""
         history = [_attach_tool_content(message, ctx.run_id, [ctx.prompt, *self._enqueued]) for message in history]
         if self._has_begun or not any(_has_question(each) for each in history if each.run_id == ctx.run_id):
-            await self._store(history, ctx.run_id)
+            with self._memory.keeping_answer():
+                await self._memory.async_attempt(lambda: self._store(history, ctx.run_id))
 
     async def _store(self, history: Sequence[ModelMessage], run_id: str | None) -> None:
         messages = list(split_requests(history))
         if self._has_begun:
-            new = self._find_new_steps(messages, run_id)
+            encoded = [
+                piece for message in self._find_new_steps(messages, run_id) for piece in encode_for_prompt(message)
+            ]
         else:
-            entries = ChatHistory(FRAMEWORK, await self._session.latest(_EARLIER_MESSAGES_MAX)).all_entries
-            self._earlier = list(
-                split_requests(decode_entry(each) for each in entries if each.message.role != "system")
-            )
-            new = _find_input(messages, self._earlier) if self._earlier else _prepend(_list_opening(history), messages)
-        await self._session.add_all(piece for message in new for piece in encode_for_prompt(message))
+            encoded = await self._encode_input(messages, _list_opening(history))
+        await self._session.add_all(map(drop_claude_thinking, encoded) if self._memory.error else encoded)
         self._has_begun = True
         self._stored_replies.update(_identify(each) for each in messages if isinstance(each, ModelResponse))
         self._stored_request_count = len(_list_unanswered(messages))
+
+    async def _encode_input(self, messages: Sequence[ModelMessage], opening: Sequence[Any]) -> list[Json]:
+        """Return the engram messages for what the session lacks when a run begins."""
+        latest = await self._session.latest(_EARLIER_MESSAGES_MAX)
+        entries = [each for each in ChatHistory(FRAMEWORK, latest).all_entries if each.message.role != "system"]
+        stored = [(each.message, message) for each in entries for message in split_requests([decode_entry(each)])]
+        self._earlier = [message for _, message in stored]
+        sent = [describe_line(message, self._memory.as_stored) for message in messages]
+        comparison = ChatComparison(latest, [(view, describe_line(message, str)) for view, message in stored], sent)
+        comparison.refuse_fork()
+        erased = await async_read_erasures(self._session) if comparison.needs_erasures else None
+        start = comparison.find_start(erased, adopts_any=False)
+        if not stored:
+            new = _prepend(opening, messages[start:])
+        elif comparison.continues_chat and start <= comparison.turn_start:
+            new = list(messages[start:])
+        else:
+            new = _find_input(messages, self._earlier)
+        missed_count = max(0, comparison.turn_start - start)
+        missed = [drop_claude_thinking(piece) for each in new[:missed_count] for piece in encode_for_prompt(each)]
+        current = [piece for each in new[missed_count:] for piece in encode_for_prompt(each)]
+        return [*missed, *(map(mark_continuation, current) if comparison.continues_chat else current)]
 
     def _find_new_steps(self, messages: Sequence[ModelMessage], run_id: str | None) -> list[ModelMessage]:
         def follows_stored_reply(message: ModelMessage) -> bool:
@@ -200,6 +241,22 @@ def _split_additions(
         return messages, ()
     kept = [replace(each, parts=[part for part in each.parts if part not in added]) for each in messages]
     return kept, [ModelRequest(added)]
+
+
+def _split_contexts(
+    messages: Sequence[Any], history: Sequence[ModelMessage]
+) -> tuple[Sequence[ModelMessage], list[AddedContext]]:
+    """Return a request's messages without what another hook has put around the question, which the run's history has."""
+    [own, sent] = [
+        next(
+            (part for each in reversed(chat) for part in reversed(each.parts) if isinstance(part, UserPromptPart)), None
+        )
+        for chat in (history, messages)
+    ]
+    context = own and sent and split_context(sent.content, own.content)
+    if not context:
+        return messages, []
+    return [replace(each, parts=[own if part is sent else part for part in each.parts]) for each in messages], [context]
 
 
 def _list_user_parts(messages: Sequence[ModelMessage]) -> list[UserPromptPart]:

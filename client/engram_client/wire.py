@@ -1314,7 +1314,7 @@ class LookUpBody(Result, frozen=True, kw_only=True, omit_defaults=True):
     now: str | None = None
     """What `last week` in the query is relative to."""
     time_zone: str | None = None
-    """The user's; its forms and its default are as for a prompt."""
+    """The user's, as for a prompt."""
 
 
 class LookUpResult(Result, frozen=True, kw_only=True, omit_defaults=True):

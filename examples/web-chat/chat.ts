@@ -11,6 +11,9 @@ const { MODEL, OPENAI_API_KEY } = process.env;
 export const engram = new Engram(); // the node at ENGRAM_URL, else at 127.0.0.1:3000
 export const model = OPENAI_API_KEY ? openai(MODEL || "gpt-6-luna") : anthropic(MODEL || "claude-sonnet-5-5");
 
+/** While the node is away, the chat goes on without memory. The session catches up with the first turn after that. */
+const onError = (error: Error) => console.warn(`No memory: ${error.message}`);
+
 export async function answer(request: Request, user: User): Promise<Response> {
   const chatRequest = await request.json();
   const chat = user.session(chatRequest.id);
@@ -22,6 +25,7 @@ export async function answer(request: Request, user: User): Promise<Response> {
   const result = streamText({
     model: withMemory(model, chat, {
       chatRequest,
+      onError,
       memory_tool: true,
       time_zone: chatRequest.timeZone,
       cache_markers: /^(gpt-6|claude)/.test(model.modelId),
@@ -32,7 +36,7 @@ export async function answer(request: Request, user: User): Promise<Response> {
     toolApproval: { pin: "user-approval" },
     stopWhen: isStepCount(5),
     abortSignal: request.signal,
-    onEnd: storeLastResults(chat),
+    onEnd: storeLastResults(chat, { onError }),
   });
   return createUIMessageStreamResponse({ stream: toUIMessageStream({ stream: result.stream, onError: describeError }) });
 }

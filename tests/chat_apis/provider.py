@@ -11,7 +11,7 @@ Besides `rules.py`, it refuses what current models are documented to refuse:
 
 import hashlib
 import json
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from itertools import accumulate, groupby, pairwise
 from typing import NamedTuple
@@ -28,6 +28,8 @@ GPT = "gpt-6.1-sol"
 OPEN_MODEL = "gpt-oss-120b"
 CLAUDE = "claude-sonnet-5-5"
 BEDROCK_CLAUDE = f"us.anthropic.{CLAUDE}"
+BEDROCK_PROFILE = "arn:aws:bedrock:us-east-1:123456789012:application-inference-profile/a1b2c3"
+"""It stands for Claude, and names no model."""
 
 MARKERS_MAX = 4
 LOOK_BACK_BLOCKS = 20
@@ -67,6 +69,8 @@ class Provider(ModelServer):
         """Steps that it takes first, one for each request: a compacted run does not show how far it has come."""
         self.is_stubborn = False
         """Whether it looks something up for as long as it has the tool."""
+        self.meanwhile: Callable[[int], None] | None = None
+        """What happens between a request and its reply, by the request's number."""
         self._script = script
         self._closing = closing
         self._cached: set[str] = set()
@@ -163,6 +167,8 @@ class Provider(ModelServer):
         turn = blocks[max(position for position, block in enumerate(blocks) if block.kind == "user") :]
         self.requests.append(Request(blocks, turn))
         number = len(self.requests)
+        if self.meanwhile:
+            self.meanwhile(number)
         results = [block.text for block in turn if block.kind == "result"]
         if step := self._choose_step(blocks, turn[0].text, len(results)):
             calls = [Call(f"call_{number}_{position}", *call) for position, call in enumerate(step)]

@@ -85,7 +85,18 @@ def test_a_browsers_offset_is_taken_and_its_unknown_zone_counts_as_none(user: Us
 
 @pytest.mark.parametrize(
     "name",
-    ["", "Berlin", "Europe", "../../etc/passwd", "localtime", "+24:00", "+2", "Etc/Unknow", "a\0", pytest.param("x" * 999, id="long")],
+    [
+        "",
+        "Berlin",
+        "Europe",
+        "../../etc/passwd",
+        "localtime",
+        "+24:00",
+        "+2",
+        "Etc/Unknow",
+        "a\0",
+        pytest.param("x" * 999, id="long"),
+    ],
 )
 def test_an_unknown_zone_is_named(user: User, name: str) -> None:
     with pytest.raises(InvalidError, match=r"time_zone is '.*'; it takes an IANA name"):

@@ -14,7 +14,7 @@ import {
   parseToolArguments,
 } from "../frameworks/messages.ts";
 import type { ModelCall, ModelPrompt } from "../frameworks/prompted_chat.ts";
-import { decodeReply, encodeReply, type ReplyPart } from "../frameworks/replies.ts";
+import { decodeReply, encodeReply, isSignedByClaude, type ReplyPart } from "../frameworks/replies.ts";
 import { encodeResult, readPart } from "./parts.ts";
 
 /** What is needed of a provider's model. */
@@ -30,6 +30,8 @@ export interface LanguageModel {
 /** Bedrock refuses cache markers for some of them. */
 const OLD_CLAUDE = /claude-(?:instant|v2|3-)/i;
 
+const PROFILE_ARN_PART = ":application-inference-profile/";
+
 export class Converter implements ModelCall {
   readonly messages: ChatMessage[];
   readonly tools: ModelCall["tools"];
@@ -40,14 +42,15 @@ export class Converter implements ModelCall {
   /** The SDK's results by the keys of their messages: a provider wants its own tool's as JSON, and an error as one. */
   #results = new Map<string, any>();
 
-  constructor(model: LanguageModel, params: any) {
+  /** `wantsMarkers`: the app has asked for cache markers. Behind a Bedrock profile, whose name tells of no model, it means Claude's. */
+  constructor(model: LanguageModel, params: any, wantsMarkers = false) {
     const { conversation, previousResponseId } = params.providerOptions?.openai ?? {};
     if (conversation || previousResponseId) {
       throw new InvalidError("withMemory sends the chat itself: leave out conversation and previousResponseId");
     }
     this.#model = model;
     this.#params = params;
-    this.isForClaude = isClaude(model.provider, model.modelId);
+    this.isForClaude = isClaude(model.provider, model.modelId) || (wantsMarkers && model.modelId.includes(PROFILE_ARN_PART));
     this.tools = params.tools?.filter((tool: any) => tool.type === "function") ?? [];
     this.messages = params.prompt.flatMap((message: any) => this.#encodeMessage(message));
   }
@@ -57,8 +60,10 @@ export class Converter implements ModelCall {
     return encodeReply(content.flatMap(readReplyPart), this.isForClaude);
   }
 
-  /** Return the call's parameters with a prompt in place of its messages. */
-  buildParams({ turns, hasMarkers, tool }: ModelPrompt): any {
+  /** Return the call's parameters with a prompt in place of its messages, if there is one. */
+  buildParams(prompt: ModelPrompt | undefined): any {
+    if (!prompt) return { ...this.#params, prompt: this.#params.prompt.flatMap(dropSignedThinking) };
+    const { turns, hasMarkers, tool } = prompt;
     const params = { ...this.#params, prompt: this.#decodeTurns(turns) };
     if (tool) {
       const { parameters: inputSchema, ...named } = tool;
@@ -167,6 +172,13 @@ export class Converter implements ModelCall {
     const anthropic = { cacheControl: cacheControl ?? { type: "ephemeral" } };
     return OLD_CLAUDE.test(this.#model.modelId) ? { anthropic } : { anthropic, bedrock: { cachePoint: { type: "default" } } };
   }
+}
+
+/** Claude's earlier thinking is bound to the prompts that it had then. */
+function dropSignedThinking(message: any): any[] {
+  if (message.role !== "assistant") return [message];
+  const content = message.content.filter((part: any) => part.type !== "reasoning" || !isSignedByClaude(part));
+  return content.length ? [{ ...message, content }] : [];
 }
 
 /** Read a part of a reply. A prompt's copy has `providerOptions` for `providerMetadata`, and `output` for `result`. */

@@ -4,7 +4,7 @@
 
 import { Attachments } from "../frameworks/attachments.ts";
 import { buildToolCall } from "../frameworks/messages.ts";
-import { checkChat, PromptedChat } from "../frameworks/prompted_chat.ts";
+import { checkChat, checkMemoryOptions, PromptedChat, type WithMemoryOptions } from "../frameworks/prompted_chat.ts";
 import type { Session } from "../session.ts";
 import { encodeResult } from "./parts.ts";
 
@@ -13,8 +13,12 @@ interface FinishedRun {
 }
 
 /** Return an `onFinish` for a run that may end with results: at its `stopWhen`, or because another tool waits for an approval. */
-export function storeLastResults(session: Session): (run: FinishedRun) => Promise<void> {
+export function storeLastResults(
+  session: Session,
+  options: Pick<WithMemoryOptions, "onError"> = {},
+): (run: FinishedRun) => Promise<void> {
   checkChat(session);
+  options = checkMemoryOptions(options);
   return async ({ steps }) => {
     const last = steps.at(-1)?.response.messages.at(-1);
     const results = last?.role === "tool" ? last.content.filter((part: any) => part.type === "tool-result") : [];
@@ -24,6 +28,6 @@ export function storeLastResults(session: Session): (run: FinishedRun) => Promis
       { role: "assistant", content: null, tool_calls }, // only finds the stored reply
       ...results.map((result: any) => encodeResult(result, new Attachments())),
     ];
-    await new PromptedChat(session, {}, { messages, tools: [], isForClaude: false }).addNewReplies();
+    await new PromptedChat(session, options, { messages, tools: [], isForClaude: false }).addNewReplies();
   };
 }

@@ -2,23 +2,28 @@
  * A model of the AI SDK that gets a session's prompt in place of its messages.
  *
  * Look-ups happen within one call of the SDK, which never sees the tool. So they need no `stopWhen`, and do not reach the browser.
+ * A step's `usage` includes them, and a stream also has the words before one.
  */
 
 // deno-lint-ignore-file no-explicit-any -- the types of the SDK differ from version to version
 
-import { checkOptions, describeType } from "../arguments.ts";
+import { describeType } from "../arguments.ts";
 import { InvalidError } from "../errors.ts";
-import { type ChatMessage, extractText, isQuestion } from "../frameworks/messages.ts";
+import { type ChatMessage, extractText, isAnswer } from "../frameworks/messages.ts";
+import { STOPPED_MARK } from "../frameworks/new_messages.ts";
 import {
   checkChat,
+  checkMemoryOptions,
   isLookUp,
   type ModelPrompt,
-  OPTION_NAMES,
   PromptedChat,
   type WithMemoryOptions,
 } from "../frameworks/prompted_chat.ts";
+import { dropClaudeThinking } from "../frameworks/replies.ts";
 import { addUsage } from "../frameworks/usage.ts";
+import { sleep } from "../http.ts";
 import type { Session } from "../session.ts";
+import { type ChatRequest, findUserWords, readChatRequest } from "./chat_request.ts";
 import { Converter, type LanguageModel } from "./converter.ts";
 import { isFailure } from "./parts.ts";
 import { StreamedReply, TEXT_EVENT } from "./streamed_reply.ts";
@@ -26,15 +31,13 @@ import { StreamedReply, TEXT_EVENT } from "./streamed_reply.ts";
 /** The SDK's own, for the first call of a stream. It cannot repeat a later one. */
 const RETRY_DELAYS_MS = [2000, 4000];
 
-/** The body that `useChat` sends. */
-export interface ChatRequest {
-  messages: readonly { id: string; role: string }[];
-  trigger?: string;
-  messageId?: string;
-}
+const UNFINISHED_STREAMS_MAX = 10_000;
+
+/** The ids of the messages after which a stream of this process has begun and not ended. The app's copy of such an answer is a part. */
+const unfinishedStreams = new Set<string>();
 
 export interface AiSdkOptions extends WithMemoryOptions {
-  /** The body of a request from `useChat`. It tells when the user has edited a message or regenerates an answer. */
+  /** The body of a request from `useChat`. It tells the user's words from what the app adds, and an edit from a new message. */
   chatRequest?: ChatRequest;
 }
 
@@ -48,20 +51,35 @@ export function withMemory<Model extends LanguageModel>(
     throw new InvalidError(`withMemory got ${describeType(model)}; it takes a model, such as openai(name) or gateway(name)`);
   }
   checkChat(session);
-  const { chatRequest, ...promptOptions } = checkOptions("withMemory", options, [...OPTION_NAMES, "chatRequest"]);
-  if (chatRequest !== undefined && !Array.isArray(chatRequest?.messages)) {
-    throw new InvalidError("chatRequest has no messages; it takes the body that useChat sends: await request.json()");
+  const { chatRequest, ...chatOptions } = checkMemoryOptions(options, "chatRequest");
+  const page = chatRequest === undefined ? undefined : readChatRequest(chatRequest);
+  let intent = page?.intent;
+
+  function finishReply(reply: ChatMessage, followsId: string, isNext: boolean): ChatMessage {
+    const isStopped = page?.isStopped(reply) || (isNext && unfinishedStreams.has(session.id + followsId));
+    return isAnswer(reply) && isStopped ? markStopped(reply) : dropClaudeThinking(reply);
   }
-  let mustRewind = chatRequest !== undefined && asksForRewind(chatRequest);
 
   async function beginCall(params: any): Promise<Call> {
-    const converter = new Converter(model, params);
-    if (chatRequest) copyQuestionIds(chatRequest, converter.messages);
-    const chat = new PromptedChat(session, promptOptions, converter);
-    if (mustRewind) await chat.replaceQuestion();
-    mustRewind = false;
-    await chat.addNewMessages(markStopped); // one that had ended would be stored
-    return { model, converter, chat, signal: params.abortSignal };
+    const converter = new Converter(model, params, chatOptions.cache_markers);
+    const { messages, additions } = page ? findUserWords(page, converter.messages) : { ...converter, additions: [] };
+    const { tools, isForClaude } = converter;
+    const signal = params.abortSignal;
+    const chat = new PromptedChat(session, chatOptions, {
+      messages,
+      additions,
+      tools,
+      isForClaude,
+      signal,
+      intent,
+      finishReply,
+    });
+    try {
+      const prompt = await chat.readPrompt();
+      return { model, converter, chat, prompt, signal, sessionId: session.id, isJson: params.responseFormat?.type === "json" };
+    } finally {
+      if (intent && chat.isStored) intent = "new"; // a retry or a later step must not rewind again
+    }
   }
 
   const { specificationVersion, provider, modelId, supportedUrls } = model;
@@ -80,31 +98,23 @@ interface Call {
   model: LanguageModel;
   converter: Converter;
   chat: PromptedChat;
+  /** The first one; undefined if the model gets the app's own messages. */
+  prompt: ModelPrompt | undefined;
+  sessionId: string;
+  /** The app parses the text as JSON. */
+  isJson: boolean;
   signal?: AbortSignal;
-}
-
-function asksForRewind({ messages, trigger, messageId }: ChatRequest): boolean {
-  return trigger === "regenerate-message" || (messageId !== undefined && messageId === messages.at(-1)?.id);
-}
-
-/** Give the user's messages their ids. If the app has added or left out some, only the last one is certain. */
-function copyQuestionIds({ messages: sent }: ChatRequest, messages: readonly ChatMessage[]): void {
-  const ids = sent.filter((message) => message.role === "user").map((message) => message.id);
-  const questions = messages.filter(isQuestion);
-  const count = ids.length === questions.length ? ids.length : Math.min(1, ids.length, questions.length);
-  for (let offset = 1; offset <= count; offset++) questions.at(-offset)!.data = { source_id: ids.at(-offset) };
 }
 
 /** Half an answer must not pass for the whole: "Take 50" may have been about to become "Take 500 mg". */
 function markStopped(answer: ChatMessage): ChatMessage {
-  return { role: "assistant", content: `${extractText(answer.content).trimEnd()} [… stopped]` };
+  return { role: "assistant", content: `${extractText(answer.content).trimEnd()} ${STOPPED_MARK}` };
 }
 
-async function generate({ model, converter, chat, signal }: Call): Promise<any> {
+async function generate({ model, converter, chat, prompt }: Call): Promise<any> {
   const earlierParts: any[] = [];
   let usage;
   while (true) {
-    const prompt = await chat.readPrompt(signal);
     const result = await model.doGenerate(converter.buildParams(prompt));
     usage = addUsage(usage, result.usage);
     const content = result.content.filter((part: any) => !isLookUp(part.toolName, prompt));
@@ -112,16 +122,26 @@ async function generate({ model, converter, chat, signal }: Call): Promise<any> 
       return { ...result, usage, content: [...earlierParts, ...content] };
     }
     earlierParts.push(...content.filter((part: any) => part.type !== "text")); // as with any tool, `text` is the last step's
+    prompt = await chat.readPrompt();
   }
 }
 
 /** The reply is read to its end also if nobody reads this stream, so that it is stored. */
 async function stream(call: Call, storesStopped: boolean): Promise<any> {
-  const prompt = await call.chat.readPrompt(call.signal);
+  const { prompt } = call;
   const first = await call.model.doStream(call.converter.buildParams(prompt));
   const relay = new Relay(call, storesStopped);
   const start = (controller: ReadableStreamDefaultController) => void relay.run(controller, prompt, first.stream);
   return { ...first, stream: new ReadableStream({ start, cancel: (reason) => relay.cancel(reason) }) };
+}
+
+/** Return a `send` that leaves out a reply's text unless that begins as JSON does: words before a look-up would break the object. */
+function dropProse(send: (part: any) => void): (part: any) => void {
+  let start: string | undefined;
+  return (part) => {
+    if (part.type === "text-delta") start ??= part.delta.trimStart()[0];
+    if (part.type !== "text-delta" || "{[`".includes(start ?? "{")) send(part);
+  };
 }
 
 /** Passes on the streams of a model's calls as one. */
@@ -139,7 +159,11 @@ class Relay {
     this.#storesStopped = storesStopped;
   }
 
-  async run(controller: ReadableStreamDefaultController, prompt: ModelPrompt, stream: ReadableStream): Promise<void> {
+  async run(
+    controller: ReadableStreamDefaultController,
+    prompt: ModelPrompt | undefined,
+    stream: ReadableStream,
+  ): Promise<void> {
     const send = (part: any) => this.#isCancelled || controller.enqueue(part);
     try {
       await this.#relayCalls(send, prompt, stream);
@@ -155,23 +179,31 @@ class Relay {
     await this.#reader?.cancel(reason).catch(() => {}); // it has failed already
   }
 
-  async #relayCalls(send: (part: any) => void, prompt: ModelPrompt, stream: ReadableStream): Promise<void> {
-    const { chat, converter, signal } = this.#call;
+  async #relayCalls(send: (part: any) => void, prompt: ModelPrompt | undefined, stream: ReadableStream): Promise<void> {
+    const { chat, converter, sessionId, isJson } = this.#call;
     let usage;
     while (true) {
-      const reply = await this.#relayReply(send, prompt, stream);
+      const streamKey = sessionId + chat.lastId;
+      if (chat.isStored) unfinishedStreams.add(streamKey);
+      if (unfinishedStreams.size > UNFINISHED_STREAMS_MAX) unfinishedStreams.delete(unfinishedStreams.values().next().value!);
+      const reply = await this.#relayReply(isJson && prompt?.tool ? dropProse(send) : send, prompt, stream);
       if (!reply.finish) return;
+      if (!reply.hasFailed) unfinishedStreams.delete(streamKey);
       usage = addUsage(usage, reply.finish.usage);
       const isLookingUp = !reply.hasFailed && await chat.addReply(converter.encodeReply(reply.content), prompt);
       if (!isLookingUp || this.#isCancelled) return send({ ...reply.finish, usage });
       if (reply.text) this.#separator = "\n\n";
-      prompt = await chat.readPrompt(signal);
+      prompt = await chat.readPrompt();
       stream = await this.#callAgain(prompt);
     }
   }
 
   /** Pass on a reply without its look-ups and its end. */
-  async #relayReply(send: (part: any) => void, prompt: ModelPrompt, stream: ReadableStream): Promise<StreamedReply> {
+  async #relayReply(
+    send: (part: any) => void,
+    prompt: ModelPrompt | undefined,
+    stream: ReadableStream,
+  ): Promise<StreamedReply> {
     const reply = new StreamedReply();
     const lookUpIds = new Set<string>();
     const reader = stream.getReader();
@@ -207,7 +239,7 @@ class Relay {
     send(renamed);
   }
 
-  async #callAgain(prompt: ModelPrompt): Promise<ReadableStream> {
+  async #callAgain(prompt: ModelPrompt | undefined): Promise<ReadableStream> {
     const { model, converter } = this.#call;
     for (let attempt = 0;; attempt++) {
       try {
@@ -215,7 +247,7 @@ class Relay {
       } catch (error) {
         if (!(error as any)?.isRetryable || attempt === RETRY_DELAYS_MS.length) throw error;
       }
-      await new Promise((resolve) => setTimeout(resolve, RETRY_DELAYS_MS[attempt]));
+      await sleep(RETRY_DELAYS_MS[attempt]!, this.#call.signal);
     }
   }
 }

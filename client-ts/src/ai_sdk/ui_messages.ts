@@ -4,6 +4,7 @@ import { CALL_OPTIONS, checkOptions, toArray } from "../arguments.ts";
 import type { CallOptions } from "../call.ts";
 import { decodePart, formatFileUrl } from "../frameworks/attachments.ts";
 import { type ChatMessage, extractText, fromStoredMessage, listParts, parseToolArguments } from "../frameworks/messages.ts";
+import { tryParseJson } from "../responses.ts";
 import { MEMORY_TOOL } from "../search_context.ts";
 import { checkSession, type Session } from "../session.ts";
 import type { MessageView } from "../wire.ts";
@@ -79,5 +80,5 @@ function readResult({ content, data }: ChatMessage): object {
   const text = extractText(content);
   if (data?.output_type === undefined) return { state: "output-available", output: text };
   if (data.output_type !== "json") return { state: "output-error", errorText: text };
-  return { state: "output-available", output: JSON.parse(text) };
+  return { state: "output-available", output: tryParseJson(text) ?? (text === "null" ? null : text) }; // it may have been shortened
 }

@@ -31,6 +31,8 @@ export interface MessageData {
   source_id?: string;
   /** Of a question: a digest of the call that brought it. */
   request?: string;
+  /** Of a question: that call had the session's turn before it, so another question after the same turn is a fork. */
+  continues_chat?: boolean;
   /** Of a tool's result in the AI SDK, unless that is a text. */
   output_type?: string;
 }
@@ -49,6 +51,36 @@ export function listParts(content: ChatMessage["content"]): Part[] {
 
 export function isFilePart(part: { type: string }): boolean {
   return part.type === "image_url" || part.type === "file";
+}
+
+/** Return whether a part is a file, or the text that stands for one that is not stored. */
+export function isAttachment(part: Part): boolean {
+  return isFilePart(part) ||
+    (part.type === "text" && part.text.startsWith("[file not stored") && !removePlaceholders(part.text));
+}
+
+/** Return what an attachment shares with its later copies: a link's query may be a signature, which expires. */
+export function describeAttachment(part: Part): string {
+  const text = part.type === "text" ? part.text : getFileUrl(part) ?? "";
+  return text.startsWith("data:") ? text : text.split("?")[0]!;
+}
+
+/** Return a message's text without what stands for its files. */
+export function extractWords({ content }: ChatMessage): string {
+  return removePlaceholders(extractText(content)).trim();
+}
+
+function removePlaceholders(text: string): string {
+  return text.replace(/^\[file not stored.*\]$/gm, "");
+}
+
+/** Return whether a turn of a prompt shows a question that has words. The node sets its own text apart by empty lines. */
+export function hasWords(turn: ChatMessage, question: ChatMessage): boolean {
+  const listTexts = ({ content }: ChatMessage) =>
+    listParts(content).flatMap((part) => part.type === "text" && !isAttachment(part) ? part.text.trim() || [] : []);
+  const shown = `\n\n${listTexts(turn).join("\n\n")}\n\n`;
+  const texts = listTexts(question);
+  return texts.length > 0 && texts.every((text) => shown.includes(`\n\n${text}\n\n`));
 }
 
 export function isQuestion(message: ChatMessage): boolean {
@@ -74,10 +106,11 @@ export function fromStoredMessage({ role, content, original, data }: MessageView
 }
 
 /** Return a key that a framework's message shares with the one that stores it. A framework may join or split parts of text. */
-export function buildMatchKey({ role, content, tool_calls = [], tool_call_id }: ChatMessage): string {
-  const sizes = listParts(content).flatMap((part) => part.type === "text" ? [] : [getFileUrl(part)?.length]);
+export function buildMatchKey(message: ChatMessage): string {
+  const { role, content, tool_calls = [], tool_call_id } = message;
+  const sizes = listParts(content).flatMap((part) => part.type === "text" ? [] : [describeAttachment(part).length]);
   const callIds = tool_calls.map((call) => call.id);
-  return JSON.stringify([role, extractText(content).replace(/\s/g, ""), sizes, tool_call_id, callIds]);
+  return JSON.stringify([role, extractWords(message).replace(/\s/g, ""), sizes, tool_call_id, callIds]);
 }
 
 /** Return the link to a part's file, or the data URL that has it. Another program may have stored a part with neither. */

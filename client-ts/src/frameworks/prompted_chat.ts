@@ -1,20 +1,19 @@
 /** What all adapters do around a call of a model: add what is new, read the prompt, and add the reply. */
 
-import { ConflictError, InvalidError } from "../errors.ts";
-import { newId } from "../identifiers.ts";
-import { iteratePages } from "../pagination.ts";
+import { checkOptions, checkType } from "../arguments.ts";
+import type { CallOptions } from "../call.ts";
+import { EngramError, InvalidError } from "../errors.ts";
+import { isOutage, SHORT_WAIT_MS } from "../outage.ts";
 import { MEMORY_TOOL, type ToolPromptOptions } from "../search_context.ts";
 import { checkSession, type Session } from "../session.ts";
-import { sha256 } from "../sha256.ts";
-import type { MessageView } from "../wire.ts";
+import { type Addition, insertAdditions } from "./additions.ts";
 import { readTurns, type Turn } from "./cache_markers.ts";
-import { buildMatchKey, type ChatMessage, extractText, fromStoredMessage, isAnswer, isQuestion } from "./messages.ts";
-import { digestRequest, findNewMessages, findTurnStart, locateMessage, type Overlap } from "./new_messages.ts";
+import { renewFiles } from "./current_files.ts";
+import { fitMessage, mendText } from "./limits.ts";
+import { type ChatMessage, extractText, findLastIndex, isAnswer, isQuestion } from "./messages.ts";
+import { type MessageHints, SessionWriter } from "./session_writer.ts";
 
-/** Mostly enough for the session's last step. */
-const FIRST_PAGE_SIZE = 10;
-
-export const OPTION_NAMES = [
+const PROMPT_OPTION_NAMES = [
   "max_tokens",
   "memory_tool",
   "cache_markers",
@@ -32,15 +31,23 @@ export const OPTION_NAMES = [
 ] as const;
 
 /** As in `session.prompt`. The framework gives the system prompt and the app's tools. */
-export type WithMemoryOptions = Pick<ToolPromptOptions, typeof OPTION_NAMES[number]>;
+export interface WithMemoryOptions extends Pick<ToolPromptOptions, typeof PROMPT_OPTION_NAMES[number]> {
+  /**
+   * Lets the chat go on while the node is away: this is called with the error, and the model gets the app's own messages. A request
+   * then waits two seconds at most. A wrong key or argument still fails the call.
+   */
+  onError?: (error: EngramError) => void;
+}
 
 /** What a framework was about to send. */
-export interface ModelCall {
+export interface ModelCall extends MessageHints {
   /** With its system messages, which are not stored. */
   messages: readonly ChatMessage[];
   /** The app's own functions. */
   tools: readonly { name: string; strict?: boolean }[];
   isForClaude: boolean;
+  additions?: readonly Addition[];
+  signal?: AbortSignal;
 }
 
 /** What it sends instead. */
@@ -56,82 +63,66 @@ export function checkChat(session: Session): Session {
   return checkSession("withMemory", session, "latest");
 }
 
+/** Return the options that `withMemory` got. `others` are those of one adapter. */
+export function checkMemoryOptions<Options extends WithMemoryOptions>(options: Options, ...others: string[]): Options {
+  const checked = checkOptions("withMemory", options, [...PROMPT_OPTION_NAMES, "onError", ...others]);
+  checkType("onError", checked.onError, "function");
+  return checked;
+}
+
 /** A session during one call of a framework, which is several of the model if that looks things up. */
 export class PromptedChat {
   #session: Session;
-  #options: WithMemoryOptions;
+  #options: Omit<WithMemoryOptions, "onError">;
+  #onError: WithMemoryOptions["onError"];
   #call: ModelCall;
   #system: string;
   #messages: ChatMessage[];
-  /** The id of the session's last message, as far as this call knows. */
-  #lastId = "";
+  #limits: CallOptions;
+  #writer: SessionWriter;
+  /** The session has the call's messages. */
+  #isStored = false;
+  /** The node has failed, and the app has been told. The rest of the call is without memory. */
+  #hasFailed = false;
 
-  constructor(session: Session, options: WithMemoryOptions, call: ModelCall) {
+  constructor(session: Session, { onError, ...options }: WithMemoryOptions, call: ModelCall) {
     this.#session = session;
     this.#options = options;
+    this.#onError = onError;
     this.#call = call;
     const isSystem = (message: ChatMessage) => message.role === "system";
-    this.#system = call.messages.filter(isSystem).map((message) => extractText(message.content)).filter(Boolean).join("\n\n");
-    this.#messages = call.messages.filter((message) => !isSystem(message) && !isBlank(message));
+    const systemTexts = call.messages.filter(isSystem).map((message) => extractText(message.content));
+    this.#system = mendText(systemTexts.filter(Boolean).join("\n\n"));
+    this.#messages = call.messages.filter((message) => !isSystem(message) && !isBlank(message)).map(fitMessage);
     // Its answer would pass for more of the one before.
     if (call.messages.slice(-1).some(isBlank)) throw new InvalidError("the user's message is blank; it takes a text or a file");
+    this.#limits = { signal: call.signal, timeoutMs: onError && SHORT_WAIT_MS };
+    this.#writer = new SessionWriter(session, this.#messages, this.#system, this.#limits);
   }
 
-  /** Erase the stored question that has the id of the framework's last one, and all after it, and add that one instead. */
-  async replaceQuestion(): Promise<void> {
-    const question = this.#messages.at(-1);
-    const id = question?.data?.source_id;
-    if (!question || !isQuestion(question) || !id) return;
-    for await (const stored of this.#iterateNewestFirst()) {
-      if (stored.role !== "user" || (fromStoredMessage(stored).data?.source_id ?? stored.id) !== id) continue;
-      const data = { ...question.data, request: digestRequest(this.#messages, this.#system) };
-      const { name, metadata, private: isPrivate, reply_to } = stored;
-      const replacement = { ...question, data, name, metadata, private: isPrivate, reply_to };
-      return void await this.#session.rewind(stored, { replacement: [replacement] });
+  /** The id of the session's last message, as far as this call knows. */
+  get lastId(): string {
+    return this.#writer.lastId;
+  }
+
+  get isStored(): boolean {
+    return this.#isStored;
+  }
+
+  /** Add what the session lacks, and return what the model gets now; undefined if it gets the app's own messages. */
+  async readPrompt(): Promise<ModelPrompt | undefined> {
+    if (this.#hasFailed) return undefined;
+    try {
+      const prompt = await this.#attempt(this.#limits, async () => {
+        if (!this.#isStored) await this.#writer.addNewMessages(this.#call);
+        this.#isStored = true;
+        return await this.#buildPrompt();
+      });
+      this.#session.getOutage().end();
+      return prompt;
+    } catch (error) {
+      if (!this.#report(error)) throw error;
     }
-  }
-
-  /** Add what the session lacks. `finishAnswer` changes an earlier turn's answer before it is stored. */
-  async addNewMessages(finishAnswer = (answer: ChatMessage) => answer): Promise<void> {
-    const overlap = await this.#readOverlap();
-    const request = digestRequest(this.#messages, this.#system);
-    if (request && overlap?.stored?.data?.request === request && overlap.later.some(isAnswer)) {
-      await this.#session.rewind(overlap.storedId);
-      this.#lastId = overlap.storedId;
-      return;
-    }
-    if (overlap && overlap.position < 0 && findTurnStart(this.#messages) > 0) {
-      this.#session.warnOnce(
-        "a call's messages lack the last turn of its session, and the model gets the session's: " +
-          "after an edit, call session.rewind, or with useChat pass chatRequest",
-      );
-    }
-    const { earlier, current } = findNewMessages(this.#messages, overlap);
-    const question = this.#messages.at(-1);
-    await this.#add(
-      earlier.map((message) => overlap && isAnswer(message) ? finishAnswer(message) : message),
-      current.map((message) => request && message === question ? { ...message, data: { ...message.data, request } } : message),
-    );
-  }
-
-  /** Add the replies to the session's last question. A question that never reached the model is not stored. */
-  async addNewReplies(): Promise<void> {
-    const overlap = await this.#readOverlap();
-    if (!overlap || overlap.position < findTurnStart(this.#messages)) return;
-    const { current } = findNewMessages(this.#messages, overlap);
-    if (!current.some(isQuestion)) await this.#add([], current);
-  }
-
-  /** Return what the model gets now. */
-  async readPrompt(signal?: AbortSignal): Promise<ModelPrompt> {
-    const { tools, isForClaude } = this.#call;
-    const hasMarkers = this.#options.cache_markers ?? isForClaude;
-    // Claude on Bedrock refuses a strict tool, so the node's stays strict only among others that are.
-    const ownTools = (tools.length ? tools : [{ name: "" }]).map(({ name, strict }) => ({ function: { name, strict } }));
-    const options = { ...this.#options, system: this.#system, cache_markers: hasMarkers, signal };
-    const prompt = await this.#session.prompt("openai", { ...options, tools: ownTools });
-    const tool = prompt.tools.length > ownTools.length ? prompt.tools[0].function : undefined;
-    return { turns: readTurns(prompt.messages, isForClaude), hasMarkers, tool };
   }
 
   /**
@@ -139,69 +130,74 @@ export class PromptedChat {
    *
    * A stream that its user has stopped may run on. Its reply is not added after the next question, or to an erased one.
    */
-  async addReply(reply: ChatMessage | undefined, prompt: ModelPrompt): Promise<boolean> {
-    if (!reply) return false;
-    const latest = (await this.#session.latest(FIRST_PAGE_SIZE)).filter((message) => message.role !== "system");
+  async addReply(reply: ChatMessage | undefined, prompt: ModelPrompt | undefined): Promise<boolean> {
+    if (!reply || !this.#isStored || (this.#hasFailed && !isAnswer(reply))) return false;
+    const isLookingUp = reply.tool_calls?.every((call) => isLookUp(call.function.name, prompt)) ?? false;
+    // What the user has seen is stored also after an abort, but nobody waits long for that.
+    const limits = this.#call.signal?.aborted ? { timeoutMs: SHORT_WAIT_MS } : this.#limits;
     try {
-      if ((latest.at(-1)?.id ?? "") === this.#lastId) {
-        await this.#add([], [reply]);
-        return reply.tool_calls?.every((call) => isLookUp(call.function.name, prompt)) ?? false;
-      }
+      if (await this.#attempt(limits, () => this.#writer.addReply(fitMessage(reply), limits))) return isLookingUp;
     } catch (error) {
-      if (!hasCode(error, "message_conflict")) throw error; // another run has just answered
+      if (isAnswer(reply)) this.#reportUnstoredAnswer(error);
+      else if (!this.#report(error)) throw error;
+      return isLookingUp;
     }
     this.#session.warn(`a reply was not stored, because the session has changed since its call: ${this.#session.id}`);
     return false;
   }
 
-  /** Read the session back to the newest message that the framework has, or to the last question; undefined if it is empty. */
-  async #readOverlap(): Promise<(Overlap & { stored?: ChatMessage; storedId: string }) | undefined> {
-    const later: ChatMessage[] = [];
-    this.#lastId = "";
-    for await (const view of this.#iterateNewestFirst()) {
-      if (view.role === "system") continue;
-      this.#lastId ||= view.id;
-      const stored = fromStoredMessage(view);
-      const position = locateMessage(stored, later, this.#messages);
-      if (position >= 0 || isQuestion(stored)) return { position, later, stored, storedId: view.id };
-      later.unshift(stored);
-    }
-    return later.length ? { position: -1, later, storedId: "" } : undefined;
-  }
-
-  #iterateNewestFirst(): AsyncIterable<MessageView> {
-    return iteratePages(this.#session.messages({ order: "desc" }), FIRST_PAGE_SIZE);
-  }
-
   /**
-   * Add messages under ids that follow from the id before. So a request that arrives twice at once stores them once, and the node
-   * refuses an earlier turn's answer that was forgotten.
+   * Add the replies to the session's last question at a run's end, and return whether the session has that question. One that never
+   * reached the model is not stored.
    */
-  async #add(earlier: readonly ChatMessage[], current: readonly ChatMessage[]): Promise<void> {
-    let id = this.#lastId;
-    const chained = [...earlier, ...current].map((message) => {
-      id = sha256(id + (isAnswer(message) ? "" : buildMatchKey(message))).slice(0, 32);
-      return { ...message, id };
-    });
-    const written = await this.#session.addAll(chained).catch((error) => {
-      const isTaken = hasCode(error, "message_conflict") && [...earlier, ...current].some(isQuestion);
-      if (!isTaken && !hasCode(error, "message_deleted")) throw error;
-      if (earlier.length) this.#session.warn(`${earlier.length} earlier messages are not stored again: ${error.message}`);
-      return this.#session.addAll(current.map((message) => ({ ...message, id: newId() })));
-    });
-    this.#lastId = written.at(-1)?.id ?? this.#lastId;
+  async addNewReplies(): Promise<boolean> {
+    try {
+      return await this.#attempt(this.#limits, () => this.#writer.addNewReplies());
+    } catch (error) {
+      this.#reportUnstoredAnswer(error);
+      return false;
+    }
+  }
+
+  async #buildPrompt(): Promise<ModelPrompt> {
+    const { tools, isForClaude, additions = [], messages } = this.#call;
+    const hasMarkers = this.#options.cache_markers ?? isForClaude;
+    // Claude on Bedrock refuses a strict tool, so the node's stays strict only among others that are.
+    const ownTools = (tools.length ? tools : [{ name: "" }]).map(({ name, strict }) => ({ function: { name, strict } }));
+    const options = { ...this.#options, ...this.#limits, system: this.#system, cache_markers: hasMarkers };
+    const prompt = await this.#session.prompt("openai", { ...options, tools: ownTools });
+    const tool = prompt.tools.length > ownTools.length ? prompt.tools[0].function : undefined;
+    const turns = readTurns(prompt.messages, isForClaude);
+    renewFiles(turns, this.#messages);
+    insertAdditions(turns, additions, messages[findLastIndex(messages, isQuestion)]);
+    return { turns, hasMarkers, tool };
+  }
+
+  #attempt<T>({ signal }: CallOptions, work: () => Promise<T>): Promise<T> {
+    if (!this.#onError) return work();
+    return this.#session.getOutage().attempt(work, (timeoutMs) => this.#session.latest(1, { signal, timeoutMs }));
+  }
+
+  /** Tell the app of an outage, once, and return whether the call may go on. */
+  #report(error: unknown): boolean {
+    if (!this.#onError || !isOutage(error)) return false;
+    if (!this.#hasFailed) this.#onError(error);
+    this.#hasFailed = true;
+    return true;
+  }
+
+  /** The answer has been paid for, so the app gets it. A wrong key fails the next call. */
+  #reportUnstoredAnswer(error: unknown): void {
+    if (!(error instanceof EngramError) && !this.#call.signal?.aborted) throw error;
+    if (!this.#report(error)) this.#session.warn(`an answer may not be stored in ${this.#session.id}: ${error}`);
   }
 }
 
 /** Return whether the node answers the calls of a tool, so that the framework must not see them. */
-export function isLookUp(toolName: string, prompt: ModelPrompt): boolean {
-  return toolName === MEMORY_TOOL && prompt.tool !== undefined;
+export function isLookUp(toolName: string, prompt: ModelPrompt | undefined): boolean {
+  return toolName === MEMORY_TOOL && prompt?.tool !== undefined;
 }
 
 function isBlank(message: ChatMessage): boolean {
   return isQuestion(message) && !message.content?.length;
-}
-
-function hasCode(error: unknown, code: string): boolean {
-  return error instanceof ConflictError && error.code === code;
 }

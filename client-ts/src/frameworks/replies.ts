@@ -7,6 +7,10 @@
 
 import { type ChatMessage, extractText, type ToolCall } from "./messages.ts";
 
+/** Where the AI SDK and LangChain's client of Bedrock have the signature of thinking. */
+const SIGNATURE_HOLDERS = ["anthropic", "bedrock", "amazonBedrock", "reasoningText"];
+const SIGNATURE_FIELDS = ["signature", "redactedData"];
+
 /** A text, a call of one of the app's tools, or neither. `fields` has whatever else the framework's part has. */
 export interface ReplyPart {
   text?: string;
@@ -38,9 +42,23 @@ export function encodeReply(parts: readonly ReplyPart[], isClaude: boolean): Cha
   return { ...reply, ...buildThinkingField(layout, isClaude) };
 }
 
+/** Return the field that stores a reply's thinking. By it the node knows Claude's, which needs an unchanged prompt. */
 export function buildThinkingField(blocks: object[], isClaude: boolean): Partial<ChatMessage> {
   if (!blocks.length) return {};
-  return isClaude ? { thinking_blocks: blocks } : { reasoning_items: blocks };
+  return isClaude || isSignedByClaude(blocks) ? { thinking_blocks: blocks } : { reasoning_items: blocks };
+}
+
+/** Return whether a value has Claude's thinking, as a framework keeps it. The name of a Bedrock profile tells of no model. */
+export function isSignedByClaude(value: unknown, field = ""): boolean {
+  if (typeof value !== "object" || value === null || ArrayBuffer.isView(value)) return false;
+  const isSigned = SIGNATURE_HOLDERS.includes(field) &&
+    SIGNATURE_FIELDS.some((name) => (value as Record<string, unknown>)[name]);
+  return isSigned || Object.entries(value).some(([name, each]) => isSignedByClaude(each, name));
+}
+
+/** Return a reply that a model has given to other messages than a prompt's. Claude would refuse its thinking there. */
+export function dropClaudeThinking({ thinking_blocks: _signed, ...reply }: ChatMessage): ChatMessage {
+  return reply;
 }
 
 /**

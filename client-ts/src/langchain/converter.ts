@@ -13,13 +13,17 @@ import {
   parseToolArguments,
 } from "../frameworks/messages.ts";
 import type { ModelPrompt } from "../frameworks/prompted_chat.ts";
-import { buildThinkingField } from "../frameworks/replies.ts";
+import { buildThinkingField, isSignedByClaude } from "../frameworks/replies.ts";
+import { MEMORY_TOOL } from "../search_context.ts";
 
 /** The classes of `langchain`'s messages. */
 export type MessageClasses = Record<"AIMessage" | "HumanMessage" | "SystemMessage" | "ToolMessage", new (fields: any) => any>;
 
 /** The form of a model's cache markers. */
 export type MarkerForm = "anthropic" | "openai";
+
+/** The agent's own copy of a look-up has an empty result, which would mislead its model. */
+const NO_RESULT = "[the results of this tool are not available to this agent]";
 
 const TEXT_AND_CALL_TYPES = ["text", "tool_use", "tool_call", "input_json_delta"];
 
@@ -51,6 +55,25 @@ export class Converter {
     return { ...request, systemMessage, messages, modelSettings };
   }
 
+  /** Return a request with the agent's own messages. Claude's earlier thinking is bound to the prompts that it had then. */
+  buildPlainRequest(request: any): any {
+    const lookUpIds = request.messages.flatMap((message: any) => message.tool_calls ?? [])
+      .filter((call: any) => call.name === MEMORY_TOOL).map((call: any) => call.id);
+    const messages = request.messages.map((message: any) => {
+      const { content, tool_calls, tool_call_id } = message;
+      if (lookUpIds.includes(tool_call_id) && !content) {
+        return new this.#classes.ToolMessage({ content: NO_RESULT, tool_call_id });
+      }
+      const isSigned = message.type === "ai" && this.#isFromClaude(message) && listThinking(message).length > 0;
+      return isSigned ? new this.#classes.AIMessage({ content: message.text, tool_calls }) : message;
+    });
+    return { ...request, messages };
+  }
+
+  #isFromClaude({ content, response_metadata: { model_provider, model_name, model } }: any): boolean {
+    return isClaude(model_provider, model_name, model) || isSignedByClaude(content);
+  }
+
   #encodeMessage(message: any): ChatMessage[] {
     const data = { source_id: message.id };
     if (message.type === "system") return [{ role: "system", content: message.text }];
@@ -66,11 +89,10 @@ export class Converter {
     const tool_calls = (reply.tool_calls ?? []).map((call: any) => buildToolCall(call.id, call.name, call.args));
     if (!tool_calls.length) return message.content ? [message] : [];
     this.#replies.set(tool_calls[0].id, reply);
-    const { model_provider, model_name, model } = reply.response_metadata;
     return [{
       ...message,
       tool_calls,
-      ...buildThinkingField(listThinking(reply), isClaude(model_provider, model_name, model)),
+      ...buildThinkingField(listThinking(reply), this.#isFromClaude(reply)),
     }];
   }
 

@@ -2,17 +2,20 @@
  * Middleware that stores the messages of a LangChain agent, and gives its model a session's prompt in their place.
  *
  * A reply is stored before the next call of the model, or at the run's end, since other middleware may still edit it. A look-up is a
- * step of the agent, whose tool returns nothing: the next prompt has the result.
+ * step of the agent, whose tool returns nothing: the next prompt has the result. A question that never reaches the model is not
+ * stored, unless it is still unanswered in the next run's messages.
  */
 
 // deno-lint-ignore-file no-explicit-any -- LangChain's types, without a dependency on it
 
-import { checkOptions } from "../arguments.ts";
 import { InvalidError } from "../errors.ts";
-import { checkChat, OPTION_NAMES, PromptedChat, type WithMemoryOptions } from "../frameworks/prompted_chat.ts";
+import { type Addition, splitQuestion } from "../frameworks/additions.ts";
+import { type ChatMessage, isQuestion } from "../frameworks/messages.ts";
+import { checkChat, checkMemoryOptions, PromptedChat, type WithMemoryOptions } from "../frameworks/prompted_chat.ts";
 import { MEMORY_TOOL } from "../search_context.ts";
 import type { Session } from "../session.ts";
 import { Converter, type MarkerForm, type MessageClasses } from "./converter.ts";
+import { dropRejected, findQuestion, markRejected, OpenRuns } from "./runs.ts";
 
 const EXPORTS = ["createMiddleware", "tool", "AIMessage", "HumanMessage", "SystemMessage", "ToolMessage"] as const;
 
@@ -47,26 +50,39 @@ export function withMemory<const Others extends readonly object[] = []>(
     );
   }
   if (typeof session !== "function") checkChat(session);
-  options = checkOptions("withMemory", options, OPTION_NAMES);
+  options = checkMemoryOptions(options);
   const findSession = ({ configurable }: any) => typeof session === "function" ? checkChat(session(configurable)) : session;
   const description = "Searches the user's memory.";
   const placeholder = langChain.tool(() => "", { name: MEMORY_TOOL, description, schema: { type: "object" } });
 
-  async function afterAgent({ messages }: any, runtime: any): Promise<void> {
-    const call = { messages: new Converter(langChain, messages).messages, tools: [], isForClaude: false };
-    await new PromptedChat(findSession(runtime), options, call).addNewReplies();
+  const runs = new OpenRuns();
+
+  async function afterAgent(state: any, runtime: any): Promise<object | undefined> {
+    const question = findQuestion(state.messages);
+    const run = runs.end(question?.id);
+    const endOptions = run === "without memory" ? { ...options, onError() {} } : options; // the app knows already
+    const { messages } = new Converter(langChain, state.messages);
+    const call = { messages, tools: [], isForClaude: false, signal: runtime.signal };
+    const isStored = await new PromptedChat(findSession(runtime), endOptions, call).addNewReplies();
+    return run || isStored || !question ? undefined : { messages: [markRejected(langChain, question)] };
   }
 
   async function wrapModelCall(request: any, handler: (request: any) => any): Promise<any> {
     refuseAddedMessages(request);
-    const converter = new Converter(langChain, [request.systemMessage, ...request.messages]);
+    const questionId = findQuestion(request.state.messages)?.id;
     const ownTools = request.tools.filter((tool: any) => tool !== placeholder);
+    request = { ...request, tools: ownTools, messages: dropRejected(request.messages) };
+    const converter = new Converter(langChain, [request.systemMessage, ...request.messages]);
     const form = findMarkerForm(request.model);
     const tools = ownTools.map((tool: any) => ({ name: tool.name ?? tool.function?.name })); // LangChain's are not strict
-    const call = { messages: converter.messages, tools, isForClaude: form === "anthropic" };
+    const { signal } = request.runtime;
+    const call = { ...splitQuestions(converter.messages, request.state), tools, isForClaude: form === "anthropic", signal };
     const chat = new PromptedChat(findSession(request.runtime), form ? options : { ...options, cache_markers: false }, call);
-    await chat.addNewMessages();
-    const prompt = await chat.readPrompt(request.runtime.signal);
+    const prompt = runs.begin(questionId) === "without memory" ? undefined : await chat.readPrompt();
+    if (!prompt) {
+      runs.goOnWithoutMemory(questionId);
+      return await handler(converter.buildPlainRequest(request));
+    }
     const offered = prompt.tool ? [{ type: "function", function: prompt.tool }, ...ownTools] : ownTools;
     const reply = await handler({ ...converter.buildRequest(request, prompt, form ?? "openai"), tools: offered });
     return prompt.tool ? acceptBrokenLookUps(reply) : reply;
@@ -84,6 +100,17 @@ export function withMemory<const Others extends readonly object[] = []>(
 function findMarkerForm(model: any): MarkerForm | undefined {
   const name = `${model.getName?.()} ${model._defaultConfig?.modelProvider}`;
   return /anthropic/i.test(name) ? "anthropic" : /openai/i.test(name) ? "openai" : undefined;
+}
+
+/** Return a request's messages without what other middleware has put around the user's words, which the state has. */
+function splitQuestions(messages: readonly ChatMessage[], state: any): { messages: ChatMessage[]; additions: Addition[] } {
+  const wordsById = new Map<string | undefined, string>(state.messages.map((message: any) => [message.id, message.text]));
+  const split = messages.map((message) =>
+    isQuestion(message)
+      ? splitQuestion(message, wordsById.get(message.data?.source_id) ?? "")
+      : { question: message, addition: undefined }
+  );
+  return { messages: split.map((each) => each.question), additions: split.flatMap((each) => each.addition ?? []) };
 }
 
 function refuseAddedMessages({ messages, state }: any): void {

@@ -14,12 +14,14 @@ export class Converter implements ModelCall {
   readonly tools: ModelCall["tools"];
   /** The SDK reaches Claude through a model of the AI SDK, which has its own `withMemory`. */
   readonly isForClaude = false;
+  readonly signal: AbortSignal | undefined;
   #request: any;
   #attachments = new Attachments<any>();
 
   constructor(request: any) {
     checkRequest(request);
     this.#request = request;
+    this.signal = request.signal;
     const { systemInstructions, input, tools, handoffs } = request;
     this.tools = [
       ...tools.filter((tool: any) => tool.type === "function"),
@@ -34,8 +36,10 @@ export class Converter implements ModelCall {
     return encodeReply(items.map(readReplyItem), this.isForClaude);
   }
 
-  /** Return the request with a prompt in place of its instructions and input. */
-  buildRequest({ turns, hasMarkers, tool }: ModelPrompt): any {
+  /** Return the request with a prompt in place of its instructions and input, if there is one. */
+  buildRequest(prompt: ModelPrompt | undefined): any {
+    if (!prompt) return this.#request;
+    const { turns, hasMarkers, tool } = prompt;
     const { tools, modelSettings } = this.#request;
     const promptCacheOptions = { mode: "explicit", ...modelSettings.promptCacheOptions };
     return {

@@ -6,13 +6,13 @@
 
 // deno-lint-ignore-file no-explicit-any -- the SDK's types, without a dependency on it
 
-import { checkOptions, describeType } from "../arguments.ts";
+import { describeType } from "../arguments.ts";
 import { InvalidError } from "../errors.ts";
 import {
   checkChat,
+  checkMemoryOptions,
   isLookUp,
   type ModelPrompt,
-  OPTION_NAMES,
   PromptedChat,
   type WithMemoryOptions,
 } from "../frameworks/prompted_chat.ts";
@@ -35,23 +35,21 @@ export function withMemory(model: AgentModel, session: Session, options: WithMem
     );
   }
   checkChat(session);
-  options = checkOptions("withMemory", options, OPTION_NAMES);
+  options = checkMemoryOptions(options);
 
-  async function beginCall(request: any): Promise<{ converter: Converter; chat: PromptedChat }> {
+  function beginCall(request: any): { converter: Converter; chat: PromptedChat } {
     const converter = new Converter(request);
-    const chat = new PromptedChat(session, options, converter);
-    await chat.addNewMessages();
-    return { converter, chat };
+    return { converter, chat: new PromptedChat(session, options, converter) };
   }
 
   return {
     getRetryAdvice: (request) => model.getRetryAdvice?.(request),
 
     async getResponse(request) {
-      const { converter, chat } = await beginCall(request);
+      const { converter, chat } = beginCall(request);
       let usage;
       while (true) {
-        const prompt = await chat.readPrompt(request.signal);
+        const prompt = await chat.readPrompt();
         const response = await model.getResponse(converter.buildRequest(prompt));
         if (usage) usage.add(response.usage);
         usage ??= response.usage;
@@ -62,10 +60,10 @@ export function withMemory(model: AgentModel, session: Session, options: WithMem
     },
 
     async *getStreamedResponse(request) {
-      const { converter, chat } = await beginCall(request);
+      const { converter, chat } = beginCall(request);
       let usage;
       for (let isFirst = true;; isFirst = false) {
-        const prompt = await chat.readPrompt(request.signal);
+        const prompt = await chat.readPrompt();
         let done;
         for await (const event of model.getStreamedResponse(converter.buildRequest(prompt))) {
           if (event.type === "response_done") done = event;
@@ -81,7 +79,17 @@ export function withMemory(model: AgentModel, session: Session, options: WithMem
   };
 }
 
-function dropLookUps(response: any, prompt: ModelPrompt): object {
+/** Store the results of tools that have ended a run, as with `stop_on_first_tool`. No call of the model follows, which would see them. */
+export async function storeLastResults(
+  session: Session,
+  { history }: { history: readonly unknown[] },
+  options: Pick<WithMemoryOptions, "onError"> = {},
+): Promise<void> {
+  const converter = new Converter({ input: history, tools: [], handoffs: [] });
+  await new PromptedChat(checkChat(session), checkMemoryOptions(options), converter).addNewReplies();
+}
+
+function dropLookUps(response: any, prompt: ModelPrompt | undefined): object {
   const output = response.output.filter((item: any) => !(item.type === "function_call" && isLookUp(item.name, prompt)));
   return { ...response, output };
 }

@@ -8,7 +8,7 @@ import { APICallError, generateText, isStepCount, Output, streamText, tool } fro
 import { withMemory } from "engram-js/ai-sdk";
 import { z } from "zod";
 import { claudeReply, LARGE_PICTURE, openChat, PICTURE, recordRequests } from "./chats.mjs";
-import { call, lookUp, scriptModel } from "./scripted_model.mjs";
+import { call, lookUp, scriptModel, untilAborted } from "./scripted_model.mjs";
 
 const user = (content) => ({ role: "user", content });
 const assistant = (content) => ({ role: "assistant", content });
@@ -253,4 +253,75 @@ test("what cannot work is refused with its remedy", async () => {
   const providerOptions = { openai: { previousResponseId: "resp_1" } };
   await assert.rejects(generateText({ model: withMemory(model, chat), prompt: "Hi", providerOptions }), /leave out/);
   await assert.rejects(generateText({ model: withMemory(model, chat, { time_zone: "Mars" }), prompt: "Hi" }), /time_zone/);
+});
+
+test("after a call has waited for a silent node, later ones only probe it, and a wrong key is not hidden", async () => {
+  const [requests, errors] = [[], []];
+  let respond = (_url, { signal }) => untilAborted(signal);
+  const { chat } = openChat({
+    fetch: (url, init) => requests.push(new URL(url).searchParams.get("limit")) && respond(url, init),
+  });
+  const model = withMemory(scriptModel(), chat, { onError: (error) => errors.push(error.message.match(/within (\S+) s/)[1]) });
+  for (const prompt of ["A?", "B?", "C?"]) await generateText({ model, prompt });
+  assert.deepEqual([requests, errors], [["10", "1", "1"], ["2", "0.3", "0.3"]]);
+  respond = () => Response.json({ code: "unauthenticated", detail: "wrong key" }, { status: 401 });
+  await assert.rejects(generateText({ model, prompt: "D?" }), /unauthenticated/);
+});
+
+test("a complete answer that another model gave is stored without a mark", async () => {
+  const { chat, stored } = openChat();
+  const model = withMemory(scriptModel(new Error("down"), "Welcome."), chat);
+  await assert.rejects(generateText({ model, prompt: "Dose?" }), /down/);
+  await generateText({ model, messages: alternate("Dose?", "Take 500 mg.", "Thanks.") });
+  assert.equal((await stored())[1], "assistant: Take 500 mg.");
+});
+
+test("the app's copy of a stream that broke off is stored as stopped", async () => {
+  const { chat, stored } = openChat();
+  const model = withMemory(scriptModel(["Take 50", { type: "error", error: "cut" }]), chat);
+  await streamText({ model, prompt: "Dose?", onError() {} }).consumeStream();
+  await generateText({ model, messages: alternate("Dose?", "Take 50", "Go on.") });
+  assert.equal((await stored())[1], "assistant: Take 50 [… stopped]");
+});
+
+test("turns after a regenerated answer are caught up, and those after an erased turn are warned of", async () => {
+  for (const [erasedCount, expected] of [[1, ["Rex.", "And my cat?", "Tom."]], [2, []]]) {
+    const { chat, stored, warnings } = openChat();
+    await chat.addAll(alternate("Hi", "Hello.", "Name my dog.", "Fido."));
+    for (let count = 0; count < erasedCount; count++) await chat.pop();
+    if (expected.length) await chat.add("Rex.", { role: "assistant" });
+    const messages = alternate("Hi", "Hello.", "Name my dog.", "Rex.", "And my cat?", "Tom.", "Thanks.");
+    await generateText({ model: withMemory(scriptModel(), chat), messages });
+    assert.deepEqual((await stored()).slice(3, -2).map((line) => line.split(": ")[1]), expected);
+    assert.equal(warnings.length, erasedCount - 1);
+  }
+});
+
+test("the words before a look-up do not break a streamed object", async () => {
+  const model = withMemory(scriptModel(["Let me check.", lookUp("$")], '{"total":38}'), openChat().chat, LOOKS_UP);
+  const output = Output.object({ schema: z.object({ total: z.number() }) });
+  assert.deepEqual(await streamText({ model, prompt: "What did I spend?", output }).output, { total: 38 });
+});
+
+test("with chatRequest, what the route has redacted is stored so, and what cannot be told apart is refused", async () => {
+  const { chat, stored } = openChat();
+  const chatRequest = { message: { id: "1", role: "user", parts: [{ type: "text", text: "My PIN is 1234." }] } };
+  const model = withMemory(scriptModel(), chat, { chatRequest });
+  await assert.rejects(generateText({ model, messages: [user("My PIN is ####."), user("Page: /pin")] }), /cannot tell them/);
+  await generateText({ model, prompt: "My PIN is ####." });
+  assert.deepEqual(await stored(), ["user: My PIN is ####.", "assistant: Fine."]);
+});
+
+test("context in a first message is that of each call", async () => {
+  const { chat, stored } = openChat();
+  const scripted = scriptModel();
+  const texts = ["Hi", "Fine.", "Where am I?"];
+  for (const count of [1, 3]) {
+    const sent = alternate(...texts.slice(0, count));
+    const messages = sent.map(({ role, content }, id) => ({ id: `${id}`, role, parts: [{ type: "text", text: content }] }));
+    const model = withMemory(scripted, chat, { chatRequest: { messages }, today: false });
+    await generateText({ model, messages: [user(`Page ${count}.`), ...sent] });
+  }
+  assert.deepEqual(scripted.received(), ["user: Page 3. Hi", "assistant: Fine.", "user: Where am I?"]);
+  assert.deepEqual(await stored(), alternate(...texts, "Fine.").map(format));
 });

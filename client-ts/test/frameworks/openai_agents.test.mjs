@@ -2,8 +2,18 @@
 import "./only_loopback.mjs";
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { Agent, hostedMcpTool, MemorySession, OpenAIResponsesModel, run, RunState, shellTool, tool } from "@openai/agents";
-import { withMemory } from "engram-js/openai-agents";
+import {
+  Agent,
+  handoff,
+  hostedMcpTool,
+  MemorySession,
+  OpenAIResponsesModel,
+  run,
+  RunState,
+  shellTool,
+  tool,
+} from "@openai/agents";
+import { storeLastResults, withMemory } from "engram-js/openai-agents";
 import OpenAI from "openai";
 import { z } from "zod";
 import { openChat, PICTURE, recordRequests } from "./chats.mjs";
@@ -117,4 +127,19 @@ test("what cannot work is refused with its remedy", async () => {
     await assert.rejects(run(createAgent({ tools: [each] }), "Hi"), /cannot store the steps of the tool/);
   }
   assert.deepEqual(await stored(), []);
+});
+
+test("the result at which a run has stopped reaches the next run", async () => {
+  const { createAgent, chat, bodies } = openApp([call("find")], "Welcome.");
+  const agent = createAgent({ tools: [defineTool("find", () => "At the lake.")], toolUseBehavior: "stop_on_first_tool" });
+  await storeLastResults(chat, await run(agent, "Where?"));
+  await run(agent, "Thanks.");
+  assert.match(JSON.stringify(bodies[1].input), /At the lake/);
+});
+
+test("a handoff's filter, which the prompt undoes, is warned of", async () => {
+  const { createAgent, warnings } = openApp([call("transfer_to_Refunds")], "Refunded.");
+  const inputFilter = (data) => ({ ...data, newItems: [] });
+  await run(createAgent({ handoffs: [handoff(createAgent({ name: "Refunds" }), { inputFilter })] }), "It is broken.");
+  assert.match(warnings.join(), /inputFilter has no effect/);
 });

@@ -39,10 +39,12 @@ from engram_client.http.responses import (
     parse_problem,
     read_log_index,
 )
-from engram_client.http.retry import ATTEMPT_TIMEOUT_S, RetryState
+from engram_client.http.retry import RetryState
 from engram_client.http.tls import UNKNOWN_AUTHORITY_CODES, Verify, build_ssl_context
+from engram_client.http.waiting import choose_timeout_s, stop_if_cancelled
 from engram_client.identifiers import DefaultSessionId
 from engram_client.local import LocalNode
+from engram_client.outage import Outage
 from engram_client.wire import ClusterView
 
 T = TypeVar("T")
@@ -90,6 +92,8 @@ class AsyncTransport:
         self.timeout_s = timeout_s
         self.local_node: LocalNode | None = None
         """The local node, if there is one: started when it is needed, and restarted when it is gone."""
+        self.outage = Outage()
+        self.redacts = redact
         self._position = LogPosition()
         self._rng = random.Random()  # noqa: S311 - it spreads load
         self._nodes = NodePool(urls, self._rng)
@@ -97,7 +101,6 @@ class AsyncTransport:
         self._has_secrets = "authorization" in map(str.lower, headers) or "x-api-key" in map(str.lower, headers)
         self._read_headers = dict(read_headers)
         self._sees_own_writes = sees_own_writes
-        self._redact = redact
         has_tls = http is None and any(url.startswith("https:") for url in self._nodes.urls)
         self._verify = build_ssl_context(verify) if has_tls else False
         self._owns_http = http is None
@@ -140,12 +143,13 @@ class AsyncTransport:
         Raises:
             EngramError: The call failed.
         """
-        call = redact_call(call) if self._redact else call
+        call = redact_call(call) if self.redacts else call
         if self.local_node is not None and self.local_node.url not in self._nodes:
             await self._start_local_node(self.local_node, "")
         call = add_idempotency_key(call)
         started_s = monotonic_s()
-        retry = RetryState(call, self._nodes, now_s=started_s, timeout_s=self.timeout_s, rng=self._rng)
+        timeout_s = choose_timeout_s(self.timeout_s, call.body)
+        retry = RetryState(call, self._nodes, now_s=started_s, timeout_s=timeout_s, rng=self._rng)
         has_warned = False
         while True:
             node = retry.node
@@ -165,6 +169,7 @@ class AsyncTransport:
             self._log_retry(call, retry, node, wait_s, logging.WARNING if should_warn else logging.INFO)
             if wait_s:
                 await async_sleep(wait_s)
+            stop_if_cancelled()
             call = add_age(call, monotonic_s() - started_s)
 
     def _log_retry(self, call: ApiCall[T], retry: RetryState, node: str, wait_s: float, level: int) -> None:
@@ -173,7 +178,7 @@ class AsyncTransport:
             return
         _log.log(
             level, "%s %s: %s; next is %s in %.2f s, for up to %g s",
-            call.route.method, call.route.path, retry.last_failure(node), retry.node, wait_s, self.timeout_s,
+            call.route.method, call.route.path, retry.last_failure(node), retry.node, wait_s, choose_timeout_s(self.timeout_s, call.body),
         )  # fmt: skip
 
     async def aclose(self) -> None:
@@ -223,7 +228,7 @@ class AsyncTransport:
         if objection := retry.find_objection(leader):
             return retry.on_dead_end(objection, monotonic_s())
         if leader not in self._nodes:
-            await self._discover_members(retry.node)
+            await self._discover_members(retry.node, retry.attempt_timeout(monotonic_s()))
         if leader not in self._nodes:
             raise StrangerError(f"{retry.node} sends writes to {leader}, which is no node of its cluster")
         return retry.on_redirect(leader, monotonic_s())
@@ -251,10 +256,10 @@ class AsyncTransport:
         self._nodes.replace_urls(url)
         return url
 
-    async def _discover_members(self, node: str) -> None:
+    async def _discover_members(self, node: str, limits: httpx2.Timeout) -> None:
         """Add the other members that a known node lists: writes, and the key, are sent to members only."""
         call = ApiCall(route=routes.GET_CLUSTER, read_response=_read_cluster)
-        response = await self._send_once(call, node, httpx2.Timeout(ATTEMPT_TIMEOUT_S))
+        response = await self._send_once(call, node, limits)
         if isinstance(response, httpx2.Response) and response.status_code in SUCCESS_STATUSES:
             members = _read_body(call, response).members
             self._nodes.add_members((f"http://{each.http_addr}" for each in members if each.http_addr), node)

@@ -58,6 +58,14 @@ class NodePool:
         else:
             self._read_node = url
 
+    def record_silence(self, url: str) -> None:
+        """Let later calls begin at another node than one that gave no answer."""
+        following = next(iter(self.fallbacks_after(url)), url)
+        if self._leader == url:
+            self._leader = following
+        if self._read_node == url:
+            self._read_node = following
+
     def record_leader(self, advertised_urls: str, forwarded_by: str) -> None:
         """Send writes to the leader that a forwarded response names, if its address is known, and has the same scheme."""
         origins = set(map(_normalize_origin, advertised_urls.split(",")))

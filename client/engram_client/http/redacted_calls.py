@@ -3,7 +3,7 @@
 import codecs
 import re
 from dataclasses import replace
-from typing import Final, TypeVar
+from typing import Final, TypeVar, cast
 
 import msgspec
 
@@ -62,6 +62,11 @@ def redact_call(call: ApiCall[T]) -> ApiCall[T]:
     if call.body is None or call.route == routes.IMPORT_EVENTS:
         return replace(call, query=query)
     return replace(call, query=query, body=encode_json(_redact_value(msgspec.json.decode(call.body), "")))
+
+
+def redact_value(value: T) -> T:
+    """Return a text, or JSON with texts, as `redact_call` sends it."""
+    return cast("T", _redact_value(value, ""))
 
 
 def _decode_plain_text(name: str, data: bytes) -> str:

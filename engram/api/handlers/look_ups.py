@@ -79,9 +79,7 @@ class LookUpBody(Struct, kw_only=True, forbid_unknown_fields=True):
     files: Annotated[FilesMode, Meta(description="`off`: files are not searched.")] | None = None
     profile: Annotated[bool, Meta(description="False: a model's notes on the messages are not used.")] | None = None
     now: Annotated[TimeParam, Meta(description="What `last week` in the query is relative to.")] | None = None
-    time_zone: (
-        Annotated[str, Meta(description="The user's; its forms and its default are as for a prompt.")] | None
-    ) = None
+    time_zone: Annotated[str, Meta(description="The user's, as for a prompt.")] | None = None
 
 
 _body_decoder = msgspec.json.Decoder(LookUpBody)

@@ -16,7 +16,7 @@ from langchain.agents.middleware import ModelFallbackMiddleware
 from langchain_anthropic import ChatAnthropic
 from langchain_aws import ChatBedrockConverse
 from langchain_aws.middleware import BedrockPromptCachingMiddleware
-from langchain_litellm import ChatLiteLLM
+from langchain_litellm import ChatLiteLLM, ChatLiteLLMRouter
 from langchain_openai import ChatOpenAI
 from langgraph.checkpoint.memory import InMemorySaver
 from openai import AsyncOpenAI, OpenAI
@@ -33,7 +33,7 @@ from engram_client import MEMORY_TOOL, AsyncEngram, Session
 from engram_client.langchain_agents import EngramMiddleware
 from engram_client.openai_agents import EngramSession, with_memory_tool
 from engram_client.pydantic_ai import EngramCapability
-from tests.chat_apis.provider import BEDROCK_CLAUDE, CLAUDE, GPT, OPEN_MODEL, Provider
+from tests.chat_apis.provider import BEDROCK_CLAUDE, BEDROCK_PROFILE, CLAUDE, GPT, OPEN_MODEL, Provider
 from tests.chat_apis.route_chat import SYSTEM, track
 from tests.chat_apis.server import ModelServer
 
@@ -184,11 +184,19 @@ def connect_langchain(name: str, url: str) -> Any:
 
 
 def use_langchain(
-    app: App, *, has_own_caching: bool = False, failing: str | None = None, through_litellm: bool = False
+    app: App,
+    *,
+    has_own_caching: bool = False,
+    failing: str | None = None,
+    through_litellm: bool = False,
+    alias: str = "",
 ) -> Ask:
     model = connect_langchain(app.model, app.url)
     if through_litellm:
         model = ChatLiteLLM(model=LITELLM_NAMES[app.model], api_base=app.url, model_kwargs={"reasoning_effort": "low"})
+    if alias:
+        deployment = {"model": LITELLM_NAMES[app.model], "api_base": app.url, "reasoning_effort": "low"}
+        model = ChatLiteLLMRouter(router=litellm.Router([{"model_name": alias, "litellm_params": deployment}]))
     others = [BedrockPromptCachingMiddleware(ttl="1h")] if has_own_caching else []
     if failing:
         others.append(ModelFallbackMiddleware(model))
@@ -211,8 +219,12 @@ def connect_pydantic_ai(name: str, url: str) -> Any:
     return kind(name, provider=OpenAIProvider(base_url=f"{url}/v1"))
 
 
-def use_pydantic_ai(app: App, *, failing: str | None = None, through_litellm: bool = False) -> Ask:
+def use_pydantic_ai(
+    app: App, *, failing: str | None = None, through_litellm: bool = False, has_profile: bool = False
+) -> Ask:
     model = connect_pydantic_ai(app.model, app.url)
+    if has_profile:
+        model = BedrockConverseModel(BEDROCK_PROFILE, provider=BedrockProvider(base_url=app.url), profile=model.profile)
     if through_litellm:  # it knows LiteLLM only as a gateway, whose configuration has the cache's points
         complete = connect_litellm(app)
         gateway = app.resources.enter_context(ModelServer({"": lambda body: complete(**body).model_dump()}))
@@ -262,12 +274,15 @@ ROUTES = (
     Route("LangChain", BEDROCK_CLAUDE, use_langchain),
     Route("LangChain", BEDROCK_CLAUDE, partial(use_langchain, has_own_caching=True), "with its own caching"),
     Route("LangChain", CLAUDE, partial(use_langchain, through_litellm=True), "LiteLLM"),
+    Route("LangChain", CLAUDE, partial(use_langchain, alias=CLAUDE), "LiteLLM's router"),
+    Route("LangChain", CLAUDE, partial(use_langchain, alias="smart"), "LiteLLM's router, by an alias"),
     Route("LangChain", BEDROCK_CLAUDE, partial(use_langchain, failing=CLAUDE), "fallback"),
     Route("LangChain", GPT, partial(use_langchain, failing=CLAUDE), "fallback"),
     Route("Pydantic AI", GPT, use_pydantic_ai),
     Route("Pydantic AI", OPEN_MODEL, use_pydantic_ai),
     Route("Pydantic AI", CLAUDE, use_pydantic_ai),
     Route("Pydantic AI", BEDROCK_CLAUDE, use_pydantic_ai),
+    Route("Pydantic AI", BEDROCK_CLAUDE, partial(use_pydantic_ai, has_profile=True), "behind a profile"),
     Route("Pydantic AI", CLAUDE, partial(use_pydantic_ai, through_litellm=True), "LiteLLM", returns_thinking=False),
     Route("Pydantic AI", CLAUDE, partial(use_pydantic_ai, failing=GPT), "fallback"),
     Route("Pydantic AI", OPEN_MODEL, partial(use_pydantic_ai, failing=CLAUDE), "fallback"),

@@ -2,6 +2,7 @@
 
 import subprocess
 import sys
+from contextlib import closing
 from functools import partial
 from types import FunctionType
 from typing import ClassVar
@@ -51,6 +52,7 @@ from tests.client.frameworks.working_model import (
     read,
     serve_working_model,
 )
+from tests.client.habits import Relay
 from tests.docs.pages import code_blocks
 from tests.server_process import PROJECT, find_free_port
 
@@ -613,11 +615,45 @@ def test_a_node_that_is_down_stops_the_run(model):
     assert not model.requests
 
 
-def test_another_question_under_a_stored_id_is_refused(model, session):
+def test_another_question_under_a_stored_id_is_an_edit_and_an_older_copy_does_not_undo_it(model, session):
     ask(build(model, session), HumanMessage(TASK, id="1"))
+    ask(build(model, session), HumanMessage("Stop.", id="1"))
 
-    with pytest.raises(ConflictError, match="message_conflict"):
-        ask(build(model, session), HumanMessage("Stop.", id="1"))
+    ask(build(model, session), HumanMessage(TASK, id="1"), AIMessage("All pages are checked."), "Thanks.")
+
+    assert list_texts(session) == ["Stop.", ANSWER, "Thanks.", ANSWER]
+
+
+def test_a_checkpointer_catches_up_after_an_outage_but_not_with_a_rejected_question(model, node, session):
+    errors = []
+    guardrail = before_agent(can_jump_to=["end"])(refuse_romans)
+    with closing(Relay(node.url)) as relay, Engram(relay.url) as client:
+        chat = client.session(session.session_id)
+        agent = build(model, chat, InMemorySaver(), before=[guardrail], on_error=errors.append)
+        ask(agent, TASK)
+        relay.set("down")
+        ask(agent, "Do my homework on the Romans.")
+        ask(agent, "Make it Saturday.")
+        relay.set("up")
+
+        ask(agent, "Thanks.")
+
+    assert len(errors) == 2
+    assert "Romans" not in str([model.texts, list_texts(session)])
+    assert list_texts(session)[-5:] == ["Not here.", "Make it Saturday.", ANSWER, "Thanks.", ANSWER]
+
+
+def test_what_middleware_redacts_only_in_the_request_is_never_stored(model, session, saver):
+    @wrap_model_call
+    def mask(request, handler):
+        masked = [each.model_copy(update={"content": each.text.replace("1234", "####")}) for each in request.messages]
+        return handler(request.override(messages=masked))
+
+    agent = build(model, session, saver, before=[mask])
+    for question in "My PIN is 1234.", "Thanks.":
+        ask(agent, question)
+
+    assert list_texts(session) == ["My PIN is ####.", ANSWER, "Thanks.", ANSWER]
 
 
 def test_a_message_that_is_only_for_the_model_is_never_stored(model, session):

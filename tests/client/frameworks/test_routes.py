@@ -5,6 +5,7 @@ import gc
 import socket
 from contextlib import AsyncExitStack
 from functools import cache, partial
+from uuid import uuid4
 
 import pytest
 
@@ -12,18 +13,23 @@ pytest.importorskip("langchain_aws", reason="langchain-aws is not installed: mak
 
 from langchain.agents import create_agent
 from langchain.agents.middleware import wrap_model_call
+from langchain_openai import ChatOpenAI
 
-from engram_client import AsyncEngram
+from engram_client import AsyncEngram, Engram
 from engram_client.langchain_agents import EngramMiddleware
 from tests.chat_apis.provider import BEDROCK_CLAUDE, CLAUDE, GPT, OPEN_MODEL, Provider
 from tests.chat_apis.route_chat import SCRIPT, check_chat, play_chat
 from tests.client.frameworks.routes import DIRECT_ROUTES, ROUTES, App, Route, connect_langchain, use_agents_sdk
+from tests.client.habits import ADAPTERS, lose_node_between_steps
 from tests.client.typescript.routes import ROUTES as TYPESCRIPT_ROUTES
 from tests.server_process import PROJECT
 
-# Of LiteLLM's own types, and of the connections that frameworks keep for good.
+# Of LiteLLM's own types, of LangChain's use of its router, and of the connections that frameworks keep for good.
 pytestmark = pytest.mark.filterwarnings(
-    "ignore:.*`ReadOnly` qualifier", "ignore:Pydantic serializer", "ignore::ResourceWarning"
+    "ignore:.*`ReadOnly` qualifier",
+    "ignore:Pydantic serializer",
+    "ignore::ResourceWarning",
+    "ignore:Router.* is deprecated",
 )
 
 
@@ -69,6 +75,45 @@ def test_a_chat_has_its_memory_tools_thinking_and_cache(route, node):
     played = play(route, node.url)
 
     check_chat(played, direct, returns_thinking=route.returns_thinking)
+
+
+@pytest.mark.parametrize(
+    "route",
+    [
+        each
+        for each in ROUTES
+        if each.client in {adapter.name for adapter in ADAPTERS} and "fallback" not in each.detail
+    ],
+    ids=lambda route: f"{route.client}, {route.model} {route.detail}".strip(),
+)
+async def test_no_thinking_is_refused_when_the_node_goes_and_returns_within_a_run(route, node, engram):
+    name = uuid4().hex
+    questions = [f"Check shelf {number}." for number in range(4)]
+    errors = []
+    options = {"memory_tool": True, "today": True, "on_error": errors.append}
+
+    with Provider({}) as provider, lose_node_between_steps(node.url, provider) as url, Engram(url) as relayed:
+        async with AsyncEngram(url) as client, AsyncExitStack() as resources:
+            ask = route.build(App(route.model, provider, relayed.user(name).session(name), client, options, resources))
+            answers = [await ask(question) for question in questions]
+
+    listed = [each.content for each in engram.session(name).messages(visible=True) if each.content != "Let me check."]
+    assert provider.refusals == []
+    assert len(errors) == 2
+    assert listed == [text for turn in zip(questions, answers, strict=True) for text in turn]
+
+
+def test_claude_behind_a_gateway_gets_no_field_of_openai(session):
+    with Provider({}) as provider:
+        model = ChatOpenAI(model=CLAUDE, base_url=f"{provider.url}/v1")
+        sent = []
+        record = wrap_model_call(lambda request, handler: sent.append(request.model_settings) or handler(request))
+
+        create_agent(model, middleware=[EngramMiddleware(session, cache_markers=True), record]).invoke(
+            {"messages": ["Hi"]}
+        )
+
+    assert sent == [{}]
 
 
 def test_without_cache_points_the_agents_sdk_still_caches_claudes_earlier_turns(node):

@@ -1,7 +1,7 @@
 """A model behind OpenAI's and Anthropic's APIs that thinks and calls tools by a plan, and refuses what those refuse."""
 
 import json
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from datetime import UTC, datetime
 from itertools import accumulate
@@ -85,6 +85,8 @@ class WorkingModel:
         self.requests: list[Json] = []
         self.is_stubborn = False
         """Whether it looks something up for as long as it has the tool."""
+        self.meanwhile: Callable[[], None] | None = None
+        """What happens between a request and its reply."""
 
     @property
     def texts(self) -> list[str]:
@@ -92,6 +94,8 @@ class WorkingModel:
 
     def take_step(self, body: Json) -> tuple[int, list[tuple[str, str, str]]]:
         self.requests.append(body)
+        if self.meanwhile:
+            self.meanwhile()
         number = len(self.requests)
         step = self.plan.pop(0) if self.plan else []
         if self.is_stubborn and MEMORY_TOOL in str(body.get("tools")):
@@ -138,7 +142,8 @@ class WorkingModel:
         if calls:
             message |= {"content": None, "reasoning_content": f"thought {number}"}
             message["tool_calls"] = [
-                {"index": at, "id": call_id, "type": "function", "function": {"name": name, "arguments": arguments}}
+                {"id": call_id, "type": "function", "function": {"name": name, "arguments": arguments}}
+                | ({"index": at} if body.get("stream") else {})
                 for at, (call_id, name, arguments) in enumerate(calls)
             ]
         choice = {"index": 0, "delta" if body.get("stream") else "message": message, "finish_reason": "stop"}

@@ -403,3 +403,18 @@ def test_request_has_the_documented_form(node: ServerProcess, session_id: str) -
         "messages": [{"role": "user", "content": "Hi", "id": "m"}],
         "session": {"user_id": "ann", "metadata": {"k": 1}},
     }
+
+
+def test_a_node_that_gave_no_answer_is_not_asked_first_again_even_if_the_call_has_failed() -> None:
+    def stay_silent(request: httpx2.Request) -> httpx2.Response:
+        raise httpx2.ReadTimeout("timed out", request=request)
+
+    cluster = FakeCluster(a=stay_silent, b=lambda _: httpx2.Response(404, text="Not here."))
+    for _ in range(20):  # the first node is chosen at random
+        session = cluster.engram("a", "b").session("s")
+        for _ in range(2):
+            cluster.requests.clear()
+            with pytest.raises(StrangerError):
+                session.facts()
+
+        assert [request.url.host for request in cluster.requests] == ["b"]

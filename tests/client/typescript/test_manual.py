@@ -37,6 +37,15 @@ for (const trigger of ["submit-message", "regenerate-message"]) {
 console.log(await (await GET(new Request("http://127.0.0.1?id=web"))).text());
 """
 
+EDIT_IN_TEMPLATE = """
+import { POST } from "./example2.ts";
+
+for (const [id, text] of [["q1", "On fever."], ["q2", "He weighs 61 kg."], ["q3", "Which dose?"], ["q2", "He weighs 16 kg."]]) {
+  const body = JSON.stringify({ id: "template", message: { id, role: "user", parts: [{ type: "text", text }] } });
+  await (await POST(new Request("http://127.0.0.1", { method: "POST", body }))).text();
+}
+"""
+
 
 def read_dependencies(folder):
     return json.loads((folder / "package.json").read_text())["dependencies"]
@@ -53,25 +62,29 @@ def create_project(folder, package, frameworks):
 
 
 @pytest.mark.node
-@pytest.mark.parametrize(("frameworks", "count"), [(FRAMEWORKS, len(EXAMPLES)), (OLDEST, 2)], ids=["newest", "oldest"])
+@pytest.mark.parametrize(("frameworks", "count"), [(FRAMEWORKS, len(EXAMPLES)), (OLDEST, 4)], ids=["newest", "oldest"])
 def test_the_examples_have_strict_types_and_recall(package: Path, tmp_path: Path, frameworks: Path, count: int) -> None:
     create_project(tmp_path, package, frameworks)
     programs = [tmp_path / f"example{number}.ts" for number in range(count)]
     for program, example in zip(programs, EXAMPLES, strict=False):
         program.write_text(example)
     (tmp_path / "routes.mjs").write_text(USE_ROUTES)
+    (tmp_path / "template.mjs").write_text(EDIT_IN_TEMPLATE)
     script = {"Add it up.": [[(MEMORY_TOOL, {"exact": "$"})]]}
 
     run(NODE, *TSC, "--skipLibCheck", *programs, cwd=tmp_path)
     with ServerProcess(tmp_path, find_free_port()) as node, Engram(node.url) as engram, Provider(script) as provider:
         environ = {"ENGRAM_URL": node.url, "OPENAI_BASE_URL": provider.url}
-        for program in (programs[0], *programs[2:]):
+        for program in (programs[0], *programs[3:]):
             assert run(NODE, *ONLY_LOOPBACK, program, cwd=tmp_path, environ=environ).endswith("Noted.\n")
             assert "allergic to nuts" in str(provider.requests[-1])
         engram.user("ann").add("The taxi was $38.")
         question, answer = json.loads(run(NODE, *ONLY_LOOPBACK, "routes.mjs", cwd=tmp_path, environ=environ))
+        assert run(NODE, *ONLY_LOOPBACK, "template.mjs", cwd=tmp_path, environ=environ) == ""
+        edited = [message.content for message in engram.session("template").messages()]
 
     assert provider.refusals == []
+    assert edited == ["On fever.", "Noted.", "He weighs 16 kg.", "Noted."]
     assert question == {"id": "m1", "role": "user", "parts": [{"type": "text", "text": "Add it up."}]}
     assert json.dumps(answer).count("Found 1 matching message") == 1
 

@@ -8,8 +8,9 @@ import pytest
 
 from engram.inference.tokens import load_encoding
 from engram_client import MEMORY_TOOL
-from tests.chat_apis.provider import CLAUDE, GPT, Provider
+from tests.chat_apis.provider import BEDROCK_CLAUDE, BEDROCK_PROFILE, CLAUDE, GPT, Provider
 from tests.chat_apis.route_chat import SCRIPT, SYSTEM, check_chat, play_chat, track
+from tests.client.habits import lose_node_between_steps
 from tests.client.typescript.routes import AGENTS_SDK, AI_SDK, DIRECT_ROUTES, LANGCHAIN, PROGRAMS, ROUTES, Route
 from tests.client.typescript.runtimes import FRAMEWORKS, NODE, ONLY_LOOPBACK, needs_runtimes, run
 
@@ -56,6 +57,32 @@ def test_a_chat_has_its_memory_tools_thinking_and_cache(route, node):
     played = play(route, node.url)
 
     check_chat(played, direct, returns_thinking=route.returns_thinking)
+
+
+@pytest.mark.parametrize("cache_markers", [None, True])
+def test_claude_behind_a_profile_gets_no_stale_thinking_and_markers_on_request(cache_markers, node):
+    def talk(provider, chat, options):
+        options |= {"cache_markers": cache_markers, "max_tokens": 3000}
+        provider.plan = [[("track", {"order": order})] for order in range(24)]
+        return ask(Route(AI_SDK, BEDROCK_PROFILE), node.url, provider, chat.session_id, options, SCRIPT)
+
+    provider, *_ = play_chat(node.url, BEDROCK_CLAUDE, talk)
+
+    assert provider.refusals == []
+    assert (provider.bill < provider.sent_tokens) == bool(cache_markers)
+
+
+@pytest.mark.parametrize("route", [*FRAMEWORK_ROUTES, Route(AI_SDK, BEDROCK_PROFILE)], ids=name_route)
+def test_no_thinking_is_refused_when_the_node_goes_and_returns_within_a_run(route, node, engram):
+    name = uuid4().hex
+    questions = [f"Check shelf {number}." for number in range(4)]
+
+    with Provider({}) as provider, lose_node_between_steps(node.url, provider) as url:
+        ask(route, url, provider, name, {"memory_tool": True, "today": True, "on_error": True}, questions)
+
+    assert provider.refusals == []
+    assert {"Today" in str(request) for request in provider.requests[1:]} == {True, False}
+    assert [each.content for each in engram.session(name).messages() if each.role == "user"] == questions
 
 
 @pytest.mark.parametrize("route", FRAMEWORK_ROUTES, ids=name_route)

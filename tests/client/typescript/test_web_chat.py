@@ -18,7 +18,7 @@ from tests.chat_apis.provider import Provider
 from tests.client.typescript.runtimes import DENO, FRAMEWORKS, NODE, ONLY_LOOPBACK, needs_runtimes, run
 from tests.console.conftest import browser  # noqa: F401
 from tests.deadlines import DEADLINE_S, wait_until
-from tests.server_process import PROJECT, find_free_port
+from tests.server_process import PROJECT, ServerProcess, find_free_port
 
 pytestmark = [needs_runtimes, pytest.mark.usefixtures("package")]
 
@@ -142,6 +142,32 @@ def test_a_failed_turn_can_be_repeated_and_its_answer_is_in_view(page, engram):
 
     expect(page.get_by_text("Noted.")).to_be_in_viewport()
     assert [message.content for message in chat.latest(3)] == ["Line 8.", "Hello.", "Noted."]
+
+
+@pytest.mark.node
+def test_the_chat_outlasts_a_killed_node_whose_session_then_catches_up(browser, provider, tmp_path):  # noqa: F811
+    questions = ["Book a table for Friday.", "Make it Saturday.", "We are six.", "One needs a ramp.", "Please confirm."]
+    with (
+        ServerProcess(tmp_path, find_free_port()) as node,
+        serve_example(node, provider, provider.name) as url,
+        browser.new_context(base_url=url) as context,
+    ):
+        page = context.new_page()
+        page.goto("/?user=ann&chat=table")
+        send(page, questions[0])
+
+        node.end()
+        for question in questions[1:-1]:
+            send(page, question)
+            expect(page.get_by_role("alert")).to_have_count(0)
+        node.start()
+        send(page, questions[-1])
+        shown = list_shown(page)
+        page.reload()
+
+        assert list_shown(page) == shown == [text for question in questions for text in (question, "Noted.")]
+    assert [MEMORY_TOOL in str(request) for request in provider.requests] == [True, False, False, False, True]
+    assert re.findall("|".join(questions), str(provider.requests[-1].blocks)) == questions
 
 
 def test_another_site_and_a_chat_of_another_user_are_refused(node, engram):

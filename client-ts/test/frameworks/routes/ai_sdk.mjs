@@ -9,7 +9,7 @@ import { BrowserChat } from "../browser_chat.mjs";
 import { TRACK, track } from "./track.mjs";
 
 export function connectModel(name, baseURL) {
-  if (name.startsWith("us.")) return createAmazonBedrock({ baseURL, region: "us-east-1", apiKey: "none" })(name);
+  if (/^(us\.|arn:)/.test(name)) return createAmazonBedrock({ baseURL, region: "us-east-1", apiKey: "none" })(name);
   if (name.startsWith("claude")) return createAnthropic({ baseURL })(name);
   return name.includes("oss") ? createOpenAICompatible({ name: "local", baseURL })(name) : createOpenAI({ baseURL })(name);
 }

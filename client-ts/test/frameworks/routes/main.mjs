@@ -2,8 +2,13 @@
 import { Engram } from "engram-js";
 
 const app = JSON.parse(process.argv[2]);
+if (app.options.on_error) app.options.onError = () => {};
+delete app.options.on_error;
 const { connect } = await import(`./${app.program}.mjs`);
-const ask = await connect({ ...app, chat: new Engram().user(app.sessionId).session(app.sessionId) });
+const ask = await connect({
+  ...app,
+  chat: new Engram(app.options.onError && { log() {} }).user(app.sessionId).session(app.sessionId),
+});
 const answers = [];
 for (const question of app.questions) answers.push(await ask(question));
 console.log(JSON.stringify(answers));
