@@ -1,5 +1,6 @@
 """The generated reference is up to date, and references to the manual resolve. `make docs` checks the links within it."""
 
+import inspect
 import re
 from pathlib import Path
 
@@ -24,6 +25,7 @@ from engram.recall.ranking.query_vectors import QUERY_CHARS_MAX
 from engram.recall.text import instructions
 from engram.settings.catalog import SETTINGS
 from engram.workers.embedding import message_chunks, recall_vectors
+from engram_client import Session
 from tools.reference import cli_page, events_page, metrics_page, settings_page
 from tools.reference.markup import BANNER
 from tools.reference.pages import DOCS, render_all_pages
@@ -36,6 +38,10 @@ WRITTEN_REFERENCE = [DOCS / f"{name}.md" for name in ("contexts", "rules", "rule
 
 REFERRING_FOLDERS = ("engram", "client", "deploy", "examples", "tests", "tools", "scripts", "benchmarks")
 """Folders whose files refer to pages of the manual, such as `docs/api.md`."""
+
+
+def count_prose_words(text: str) -> int:
+    return len(re.sub(r"(?ms)^```.*?^```$", "", text).split())
 
 
 class TestGeneratedPages:
@@ -97,9 +103,8 @@ class TestGeneratedPages:
 
 
 class TestWrittenReference:
-    @pytest.mark.parametrize("page", WRITTEN_REFERENCE, ids=lambda page: page.name)
-    def test_each_page_stays_short(self, page: Path) -> None:
-        assert len(page.read_text(encoding="utf-8").split()) <= 5_500
+    def test_the_rules_stay_short(self) -> None:
+        assert sum(count_prose_words(page.read_text(encoding="utf-8")) for page in DOCS.glob("rules*.md")) <= 8_000
 
     @pytest.mark.parametrize(
         ("phrase", "limit"),
@@ -123,6 +128,14 @@ class TestWrittenReference:
         number = f"{limit:,g}".replace(",", " ")
 
         assert phrase.format(number) in text
+
+
+def test_the_guide_lists_every_option_of_prompt() -> None:
+    section = (DOCS / "chat.md").read_text(encoding="utf-8").split("## All options of `prompt`")[1].split("\n## ")[0]
+
+    listed = re.findall(r"^\| `(\w+)`", section, re.MULTILINE)
+
+    assert sorted(listed) == sorted(inspect.signature(Session.prompt).parameters.keys() - {"self"})
 
 
 def test_the_limits_of_look_ups_are_those_of_the_code() -> None:
@@ -169,10 +182,8 @@ class TestPages:
         texts = [page.read_text(encoding="utf-8") for page in DOCS.glob("*.md")]
         written = [text for text in texts if not text.startswith(BANNER)]
 
-        prose = [re.sub(r"(?ms)^```.*?^```$", "", text) for text in written]
-
         assert len(written) <= 31
-        assert sum(len(text.split()) for text in prose) <= 27_000
+        assert sum(map(count_prose_words, written)) <= 27_000
 
     @pytest.mark.parametrize("page", PAGES_OUTSIDE_SITE, ids=lambda page: page.relative_to(PROJECT).as_posix())
     def test_links_outside_the_site_resolve(self, page: Path) -> None:
