@@ -66,9 +66,10 @@ def count_passes(node: ServerProcess) -> float:
 
 
 def ask(node: ServerProcess, session: str) -> None:
-    """Each request has a connection of its own, which any frontend may get."""
+    """Each request has a connection of its own, which any frontend may get. In its budget, the memory must be ranked."""
     for _ in range(3):
-        assert get_models(call(node, "POST", f"/sessions/{session}/prompt", {"explain": True})) == {MINILM_NAME}
+        prompt = call(node, "POST", f"/sessions/{session}/prompt", {"explain": True, "max_tokens": 2000})
+        assert get_models(prompt) == {MINILM_NAME}
 
 
 def list_vectors_of(node: ServerProcess, session: str) -> list[bytes]:

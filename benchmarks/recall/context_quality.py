@@ -133,6 +133,9 @@ class InMemorySessionStore(PrimaryStore):
         assert session_keys == [SESSION_KEY]
         return {}
 
+    async def recall_page_end(self, _session_key: int, _first: int, end: int) -> int:
+        return end
+
     async def recall_page(self, session_key: int, first: int, end: int) -> list[MessageRow]:
         page = await self.messages(session_key, after=first - 1 if first else None, limit=end - first, descending=False)
         return [message for message in page if message.text and message.ordinal < end]

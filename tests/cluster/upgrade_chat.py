@@ -136,7 +136,7 @@ class ChatClient:
         step = 1 + len(self._prompts) // COMPARED_PROMPTS
         ranked_count = 0
         for path, index in self._prompts[::-step]:
-            body = {"now": NOW, "explain": True}
+            body = {"now": NOW, "explain": True, "max_tokens": 2000}  # a memory that fits is not ranked
             first, *others = [
                 await self._read(each, "POST", f"{path}?as_of={index}", body) for each in self._cluster.ports
             ]

@@ -82,7 +82,7 @@ async def wait_for_frontends(cluster: Cluster) -> None:
 async def read_prompt(cluster: Cluster, node_id: int, session: str, index: int, *, is_ranked: bool = True) -> str:
     """Return the arguments of a prompt, after checking that a frontend served it, and whether the recall model ranked it."""
     path = f"/sessions/{session}/prompt?min_index={index}"
-    response = await send(cluster, node_id, "POST", path, {"explain": True})
+    response = await send(cluster, node_id, "POST", path, {"explain": True, "max_tokens": 2000})  # too few for all
     of_main_process = await send(cluster, node_id, "GET", "/health")
     prompt = json.loads(response.body)
 

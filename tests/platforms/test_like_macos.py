@@ -69,7 +69,8 @@ def test_a_killed_node_rebuilds_nothing_and_raises_its_limit_on_files(tmp_path: 
 
     result = run(tmp_path, sys.executable, "-c", program)
 
-    assert (result.stdout, result.stderr) == ("10240\nHello\n", "")
+    assert result.stdout == "10240\nHello\n"
+    assert ["did not end cleanly" in line for line in result.stderr.splitlines()] == [True]
 
 
 def test_frontends_are_refused_before_a_folder_is_made(tmp_path: Path) -> None:

@@ -324,6 +324,6 @@ def test_the_same_holds_with_the_recall_model_frontends_and_a_key(default_node: 
         user.forget()  # or the next example would wait for these vectors
 
     # Later, a busy machine may have left too many of the new messages without vectors.
-    assert MINILM_NAME in get_models(prompts[0].json())
+    assert MINILM_NAME in get_models(prompts[0].json()) or "in_whole_memory" in prompts[0].text
     assert not any(each.json().get("degraded") for each in prompts)
     assert not any(each.headers["X-Request-ID"].startswith(default_node.main_process) for each in prompts)
