@@ -5,6 +5,7 @@ import re
 from collections.abc import Callable
 from typing import Final, NamedTuple
 
+from engram.disk.free_space import MEBIBYTE
 from engram.errors import BlankFileError, OverloadedError, TooLargeError, UnreadableFileError, UnsupportedFormatError
 from engram.file_formats.detection import FileFormat, Parser, detect_format, parse_suffix
 from engram.file_formats.parser_process import ExtractedText, ParserLimits, ParserMemoryError, run_parser
@@ -16,8 +17,6 @@ WAITING_FILES_MAX: Final = 8
 """Files that wait for a parser. Each is held in memory meanwhile."""
 
 PARSER_LIMITS: Final = ParserLimits(time_s=60, memory_bytes=1024**3, text_bytes=FILE_TEXT_BYTES_MAX)
-
-MEBIBYTE: Final = 1024**2
 
 START_BYTES: Final = 64 * MEBIBYTE
 """A parser is not started with less. Most files need no more."""

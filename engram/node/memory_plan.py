@@ -4,7 +4,7 @@ Under the limit of a container or a service, what the node cannot do without is 
 next part, then the parsers, and frontends what is left. Without a limit, only the number of frontends follows the
 machine's memory: its users may have swap, and the kernel takes a parser before the node.
 
-The sizes are what `benchmarks.scale.bench_chat_memory` and `bench_job_memory` measure, rounded up.
+The sizes are estimates. `benchmarks.scale.bench_footprint` and `bench_job_memory` measure the processes that they stand for.
 """
 
 import logging

@@ -209,9 +209,10 @@ class RecallBacklog:
 
     async def _count(self, model: RecallModelName, owners: Mapping[int, Owner]) -> None:
         if self._is_loaded(model):
-            for owner in {owner for owner in owners.values() if self._demand.get_rest_tokens(owner)}:
+            resting = {owner for owner in owners.values() if self._demand.get_rest_tokens(owner)}
+            for owner in resting:
                 self._queues[model].remove(owner)
-                owners = {key: each for key, each in owners.items() if each != owner}
+            owners = {key: owner for key, owner in owners.items() if owner not in resting}
         if not owners:
             return
         query = partial(recall_vectors.count_pending, model=model, session_keys=owners)
