@@ -80,9 +80,9 @@ def test_the_charts_have_the_nodes_counts(page: Page, node: ServerProcess, perio
     expect(page.get_by_role("img", name="Writes over time").locator("i")).to_have_count(bars)
     expect(page.locator(".chart h2")).to_have_text([f"{MESSAGES + 1} Writes", "3 Recalls", f"{tokens:,} Model tokens"])
     assert tokens > 0
-    assert any(
-        bar.evaluate("bar => getComputedStyle(bar, '::after').height") == "95px"
-        for bar in page.locator(".writes .used").all()
+    # In one step, since the click replaces the screen, also with an equal one.
+    page.wait_for_function(
+        "() => [...document.querySelectorAll('.writes .used')].some((bar) => getComputedStyle(bar, '::after').height === '95px')"
     )
 
 
