@@ -7,6 +7,14 @@ import pytest
 
 ALLOWED: Final = {
     "tests/api/openapi/test_other_languages.py": "it needs openapi-generator, Go and TypeScript's compiler",
+    **{
+        f"tests/containers/test_cluster.py::{name}": "it needs a Docker daemon"
+        for name in (
+            "test_three_nodes_in_containers_pass_every_criterion",
+            "test_commands_run_as_a_user_that_can_write_only_to_the_data_folder_and_tmp",
+            "test_the_image_reads_a_pdf_without_privileges_or_a_network",
+        )
+    },
 }
 """The modules and tests that may skip in CI, each with the reason."""
 
