@@ -136,6 +136,13 @@ async def write_histories(load: ChatLoad, port: int) -> None:
             await load.ask(client, user)
 
 
+async def wake_recall_model(load: ChatLoad, port: int) -> None:
+    """Read a prompt that is too small for each user's memory. From then on, the model makes vectors in all their turns."""
+    async with HttpConnection.connect(port) as connection:
+        for user in load.users:
+            await _post(connection, f"/users/{user}/prompt", {"max_tokens": 1000})
+
+
 def compute_rate(timing: Timing) -> float:
     """Return the steps a second."""
     return len(timing.latencies_s) / timing.run_s

@@ -29,7 +29,15 @@ from typing import NamedTuple
 import uvloop
 
 from benchmarks.measurement.cpu_time import tree_cpu_time_s
-from benchmarks.speed.chat_load import CLIENTS, DEFAULTS, ChatLoad, read_metric, wait_for_vectors, write_histories
+from benchmarks.speed.chat_load import (
+    CLIENTS,
+    DEFAULTS,
+    ChatLoad,
+    read_metric,
+    wait_for_vectors,
+    wake_recall_model,
+    write_histories,
+)
 from engram.inference.pretrained.recall_model import load_recall_model
 from engram.settings.catalog import ELECTION_MS, HEARTBEAT_MS
 from engram.util.system import raise_open_files_limit
@@ -198,6 +206,8 @@ async def run_overload(load: ChatLoad, nodes: Nodes, options: argparse.Namespace
         ChatClients(load, users, nodes.ports, rng, opens_chats=options.new_chats and len(users) > 1) for users in groups
     ]
     flood, quiet, spare, first, crowd, last = everyone
+    # Else the model rests while a memory is small, and catches up in whichever phase the memory outgrows that.
+    await wake_recall_model(load, nodes.ports[0])
     with ExitStack() as stack:
         for clients in everyone:
             stack.callback(clients.close)
