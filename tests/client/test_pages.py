@@ -3,11 +3,22 @@
 import re
 import subprocess
 import sys
+from contextlib import suppress
 from pathlib import Path
+from types import SimpleNamespace
+from typing import Any
+from urllib.parse import urljoin
 
+import httpx2
 import pytest
 
-from tests.docs.pages import code_blocks, mask_variable_parts
+from engram.inference.pretrained.sentence_model import MINILM
+from engram.projections.feeds.client import RESUME_ENTRIES
+from engram_client import Engram
+from tests.deadlines import wait_until
+from tests.docs.pages import code_blocks, find_fragment, mask_variable_parts, run_fragment
+from tests.fake_note_taker import FakeNoteTaker
+from tests.inference.pretrained.hub import require_model
 from tests.server_process import PROJECT, ServerProcess, find_free_port
 
 PAGES = [PROJECT / "client" / "README.md", PROJECT / "docs" / "client.md"]
@@ -51,3 +62,86 @@ def test_a_guide_prints_what_it_says(name: str, tmp_path: Path) -> None:
         printed = run(page, node.url, tmp_path)
 
     assert mask_variable_parts(printed) == mask_variable_parts(code_blocks(page, "text"))
+
+
+@pytest.mark.node
+def test_the_program_of_the_concepts_recalls_another_chat(tmp_path: Path) -> None:
+    with ServerProcess(tmp_path, find_free_port()) as node:
+        assert "I use a wheelchair." in run(PROJECT / "docs" / "concepts.md", node.url, tmp_path)
+
+
+@pytest.mark.node
+def test_the_program_on_notes_prints_the_profile_of_its_page(tmp_path: Path) -> None:
+    page = PROJECT / "docs" / "learning.md"
+
+    with FakeNoteTaker() as model, ServerProcess(tmp_path, find_free_port(), model.environment) as node:
+        marked = "[health] I use a wheelchair."
+        model.override = lambda prompt: model.answer(prompt.replace("I use a wheelchair.", marked)).replace(
+            "Noted: I use", "The user uses"
+        )
+        printed = run(page, node.url, tmp_path)
+
+    assert mask_variable_parts(code_blocks(page, "text")) in mask_variable_parts(printed)
+
+
+@pytest.mark.node
+def test_a_host_with_its_own_prompts_gets_a_look_up_and_a_block(tmp_path: Path) -> None:
+    with ServerProcess(tmp_path, find_free_port()) as node, Engram(node.url) as client:
+        user = client.user("ann")
+        user.session("ann-monday").add("My boat is called Otter.")
+        user.session("ann-trip").add("Hello!")
+
+        result = run_fragment("rules-integrations.md", "look_up", user=user, arguments={"exact": "boat"})["result"]
+        call = find_fragment("rules-integrations.md", "ann-trip")
+        block = eval(call, {"client": client, "question": "What is my boat called?"})
+
+    assert "Otter" in result.text
+    assert "Otter" in str(block)
+
+
+@pytest.mark.node
+def test_a_client_for_each_cell_writes_with_its_header(node: ServerProcess) -> None:
+    headers = []
+
+    def connect(_url: str, **options: Any) -> Engram:
+        headers.append(options["headers"])
+        return Engram(node.url, **options)
+
+    account = SimpleNamespace(cell="b", id="of-cell-b")
+    cells = run_fragment("cluster.md", "X-Cell", Engram=connect, token=None, account=account)["cells"]
+
+    with cells["a"], cells["b"] as client:
+        assert [message.content for message in client.user(account.id).messages()] == ["Where shall we eat?"]
+    assert headers == [{"X-Cell": "a"}, {"X-Cell": "b"}]
+
+
+@pytest.mark.node
+def test_a_program_starts_a_node_with_a_folder_and_a_setting(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    require_model(MINILM)
+    monkeypatch.chdir(tmp_path)
+
+    with run_fragment("client.md", "Engram.local", Engram=Engram)["engram"] as engram:
+        engram.user("ann").add("My boat is called Otter.")
+
+        assert "minilm" in httpx2.get(urljoin(engram.console_url, "/ready")).text.lower()
+    assert any((tmp_path / "memory").iterdir())
+
+
+@pytest.mark.node
+def test_a_program_reads_a_users_rows_from_lancedb(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.chdir(tmp_path)
+    program = find_fragment("rules-operations.md", "lancedb").replace("lancedb.connect", "rows = lancedb.connect")
+
+    def read_texts() -> list[str]:
+        names = {"rows": []}
+        with suppress(ValueError):  # the table does not exist yet
+            exec(program, names)
+        return [row["text"] for row in names["rows"]]
+
+    with Engram.local("data") as engram:
+        engram.user("ann").add("My boat is called Otter.")
+        for number in range(RESUME_ENTRIES):
+            engram.user("bob").add(f"I have {number} boats.")
+
+        wait_until(read_texts)
+        assert read_texts() == ["My boat is called Otter."]

@@ -29,6 +29,19 @@ def code_blocks(page: Path, language: str) -> str:
     return "".join(re.findall(rf"^```{language}\n(.*?)^```$", page.read_text("utf-8"), re.DOTALL | re.MULTILINE))
 
 
+def find_fragment(page_name: str, words: str) -> str:
+    """Return the one `py` block of a page that has these words. Such a block uses names that the text around it explains."""
+    text = (PROJECT / "docs" / page_name).read_text("utf-8")
+    [block] = [each for each in re.findall(r"^```py\n(.*?)^```$", text, re.DOTALL | re.MULTILINE) if words in each]
+    return block
+
+
+def run_fragment(page_name: str, words: str, **names: object) -> dict:
+    """Run such a block with these names, and return all names that it has afterwards."""
+    exec(find_fragment(page_name, words), names)
+    return names
+
+
 def mask_variable_parts(output: str) -> str:
     """Replace dates, times, ports and the numbers of sessions, which differ from run to run."""
     return re.sub(

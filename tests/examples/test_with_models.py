@@ -20,6 +20,7 @@ from tests.chat_apis.provider_formats import Call, Reply, write_response
 from tests.chat_apis.rules import check_anthropic
 from tests.chat_apis.server import UNKNOWN, ModelServer
 from tests.client.agent_runs import write_step
+from tests.docs.pages import find_fragment
 from tests.server_process import PROJECT, ServerProcess, find_free_port
 
 pytestmark = pytest.mark.node
@@ -156,7 +157,7 @@ def test_the_loop_with_look_ups_ends_with_an_answer_even_if_the_model_calls_when
 
 
 def test_the_loop_of_the_guide_runs_as_it_is_on_a_current_model(engram: Engram, node: ServerProcess) -> None:
-    program = re.search(r"```py\n(.*?)```", (PROJECT / "docs/chat.md").read_text(), re.DOTALL)[1]
+    program = find_fragment("chat.md", "dan-costs")
 
     with Provider({"$49?": [[("search_memory", {"exact": "$49"})]]}) as provider:
         environ = {**provider.environ, "ENGRAM_URL": node.url, "PYTHONPATH": str(PROJECT / "client")}
