@@ -5,6 +5,9 @@ import { InvalidError } from "./errors.ts";
 
 const LOOPBACK_HOSTS = new Set(["localhost", "127.0.0.1", "[::1]"]);
 
+/** So long after it has refused a call as overloaded, a node counts as busy. That is longer than a call's pause. */
+const BUSY_MS = 30_000;
+
 /**
  * The addresses, and which node to read from and which one leads. Reads stay with one node, chosen at random at first to balance
  * the load; writes go to the last known leader.
@@ -16,6 +19,7 @@ export class NodePool {
   #readNode = "";
   #leader = "";
   #hasResponded = false;
+  #busyUntilMs = new Map<string, number>();
 
   constructor(urls: readonly string[]) {
     this.urls = this.givenUrls = [...new Set(urls.map(checkNodeUrl))];
@@ -46,6 +50,17 @@ export class NodePool {
     this.#hasResponded = true;
     if (isWrite) this.#leader = url;
     else this.#readNode = url;
+  }
+
+  /** Record that a node is up, but slow. If it has refused a write, it is also the one that takes them. */
+  recordOverload(url: string, isWrite: boolean): void {
+    this.#busyUntilMs.set(url, performance.now() + BUSY_MS);
+    if (isWrite) this.#leader = url;
+  }
+
+  /** Return whether a node has lately refused a call as overloaded. */
+  isBusy(url: string): boolean {
+    return performance.now() < (this.#busyUntilMs.get(url) ?? 0);
   }
 
   /** Let later calls begin at another node than one that gave no answer. */

@@ -123,6 +123,19 @@ test("an overloaded write pauses, and asks only the same node", async () => {
   assert.deepEqual(hosts, [hosts[0], hosts[0]]);
 });
 
+test("a slow write is not given up at a member that was overloaded", async () => {
+  const problem = { type: "x", title: "x", status: 503, detail: "busy", code: "overloaded", request_id: "r" };
+  const hosts = [];
+  const fetch = async (url, { signal }) => {
+    if (hosts.push(new URL(url).host) === 1) return new Response(JSON.stringify(problem), { status: 503 });
+    await new Promise((resolve) => setTimeout(resolve, 3_300));
+    signal.throwIfAborted();
+    return new Response(null, { status: 204, headers: { "Engram-Index": "7" } });
+  };
+  await new Engram({ url: ["http://a:1", "http://b:1"], fetch }).session("s").add("Is the ferry late?");
+  assert.deepEqual(hosts, [hosts[0], hosts[0]]);
+});
+
 test("an abort ends a stream of events, on which nothing happens", async () => {
   const controller = new AbortController();
   const events = new Engram().events({ after: Number.MAX_SAFE_INTEGER, signal: controller.signal });

@@ -10,6 +10,9 @@ from engram_client.errors import InvalidError
 
 LOOPBACK: Final = frozenset({"localhost", "127.0.0.1", "::1"})
 
+BUSY_S: Final = 30.0
+"""So long after it has refused a call as overloaded, a node counts as busy. That is longer than a call's pause."""
+
 
 class NodePool:
     """The addresses, and which node to read from and which one leads. Threads may share it: each change is one assignment.
@@ -26,6 +29,7 @@ class NodePool:
         """Those that the program gave. The others were learned from a node."""
         self._read_node = self._leader = rng.choice(self.urls)
         self._has_responded = False
+        self._busy_until_s: dict[str, float] = {}
 
     @property
     def may_be_unstarted(self) -> bool:
@@ -57,6 +61,16 @@ class NodePool:
             self._leader = url
         else:
             self._read_node = url
+
+    def record_overload(self, url: str, *, is_write: bool, now_s: float) -> None:
+        """Remember that a node is up, but slow. If it has refused a write, it is also the one that takes them."""
+        self._busy_until_s[url] = now_s + BUSY_S
+        if is_write:
+            self._leader = url
+
+    def is_busy(self, url: str, now_s: float) -> bool:
+        """Return whether a node has lately refused a call as overloaded."""
+        return now_s < self._busy_until_s.get(url, now_s)
 
     def record_silence(self, url: str) -> None:
         """Let later calls begin at another node than one that gave no answer."""
