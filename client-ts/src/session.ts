@@ -455,7 +455,10 @@ export class Session {
     return { context: "", tokens: 0, max_tokens: options.max_tokens ?? 8000, sections: [], omitted: [], index: 0, system };
   }
 
-  /** Have the model read the session's unread messages now. Repeat it while `pending_messages` is not 0. */
+  /**
+   * Have the model read the session's unread messages now. Repeat it while `pending_messages` is not 0.
+   * A session that does not exist gives an empty result.
+   */
   async learn(options: LearnOptions = {}): Promise<wire.LearningProgress> {
     options = checkOptions("session.learn", options, LEARN_OPTIONS);
     const call = { ...buildLearnCall(routes.LEARN_SESSION, this.id, options), owner: this.#ownerIds };
@@ -466,6 +469,7 @@ export class Session {
   /**
    * Have the model answer from the session's memory, with checked citations. `scope`: memories may also come from all sessions of
    * its agent or user. It is not retried once the model may have been called.
+   * A session that does not exist gives an empty answer, unless `scope` reaches the memory of its user.
    */
   async answer(question: string, options: AnswerOptions & { scope?: Scope } = {}): Promise<wire.AnswerView> {
     options = checkOptions("session.answer", options, ["scope", ...ANSWER_OPTIONS]);

@@ -2,6 +2,7 @@
 
 A prompt is in the format of Chat Completions, which LangChain translates for every provider. A reply's thinking is stored in
 fields that the node counts. If the prompt has them, and the reply is unchanged, the model gets LangChain's own message back.
+In Chat Completions, `ChatOpenAI` sends no thinking back, with or without engram.
 """
 
 from base64 import b64encode

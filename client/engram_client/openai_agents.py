@@ -7,7 +7,8 @@ A message with over 1 MiB of text is refused, and under `with_prompt` shortened,
 
 Under `with_prompt`, the SDK does not load the history, so `to_input_list()` has only the current run. An app that keeps the
 chat may pass all of it as input: the session takes what follows its own last turn. Of an agent that
-runs as a tool, only the result is stored. Reasoning that was stored without `with_prompt` is not sent back.
+runs as a tool, only the result is stored, and its own input has no budget.
+Reasoning that was stored without `with_prompt` is not sent back.
 
 An agent with `tools=with_memory_tool(...)` can call `search_memory`, unless it runs as a tool. A look-up takes
 a turn, and resets `tool_choice` like any call. A function in `tool_use_behavior` sees it, with an empty output.

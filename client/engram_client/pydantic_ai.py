@@ -7,6 +7,7 @@
 * What other capabilities add to a request is passed on, outside the budget, and is not stored.
 * The `content` of a `ToolReturn` becomes part of the tool's result, since it is not the user's.
 * Thinking and a provider's own parts are sent back only with tool calls.
+  Through a LiteLLM gateway, Pydantic AI sends no thinking back in Chat Completions, with or without engram.
 * `run_stream` takes the first text for the answer, also before a look-up. With `memory_tool`, use `run_stream_events`.
 * It replaces compaction, and a history that the provider keeps, as with `openai_previous_response_id`.
 

@@ -1,4 +1,7 @@
-"""Which entries of a folder git ignores. As in git, each is judged alone, and the caller does not enter an ignored folder."""
+"""Which entries of a folder git ignores. As in git, each is judged alone, and the caller does not enter an ignored folder.
+
+Unlike in git, the rules also apply to tracked files, because git's index is not read.
+"""
 
 import os
 import re

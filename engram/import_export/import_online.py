@@ -3,6 +3,9 @@
 A few lines at a time are compared with the read models, and new events recorded in their order before the next lines are
 read. So memory is bounded, the connection slows down a client that sends faster than the log writes, and an import that
 broke off can be repeated.
+
+Imported events keep their times, but get new log indexes. So a read with a time as `as_of` can see them as early as the
+node's last write before the import.
 """
 
 import asyncio

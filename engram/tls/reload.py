@@ -32,7 +32,10 @@ class LoadedCertificate(NamedTuple, Generic[T]):
 
 
 class ReloadableCertificate(Generic[T]):
-    """The certificate of a listener, which is reloaded when its files change."""
+    """The certificate of a listener, which is reloaded when its files change.
+
+    Only new connections use a new certificate. Open connections continue, even after their certificate has expired.
+    """
 
     def __init__(
         self, listener: str, paths: Sequence[Path], load: Callable[[Sequence[bytes]], LoadedCertificate[T]]

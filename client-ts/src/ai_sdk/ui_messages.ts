@@ -10,7 +10,10 @@ import { checkSession, type Session } from "../session.ts";
 import type { MessageView } from "../wire.ts";
 
 export interface LoadOptions extends CallOptions {
-  /** The tools that need the user's approval. If the chat ends with a call of one, it asks again. */
+  /**
+   * The tools that need the user's approval. If the chat ends with a call of one, it asks again.
+   * That does not work if the SDK signs its approvals, because the new request has no signature.
+   */
   approvals?: readonly string[];
 }
 

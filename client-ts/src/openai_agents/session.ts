@@ -57,7 +57,10 @@ export class EngramSession {
     await this.#history.replace([...await this.getItems(), ...items]); // the history is empty, unless clearing it failed
   }
 
-  /** Replace the history. The runner calls this when a model returns a compaction item; what follows that is mostly new. */
+  /**
+   * Replace the history. The runner calls this when a model returns a compaction item; what follows that is mostly new.
+   * The runner does not pass the user's message of that turn, so that message is not stored.
+   */
   async replaceHistoryWithCompaction(items: Item[]): Promise<void> {
     await this.#history.replace(toArray("items", items), exactKey);
   }

@@ -1,7 +1,7 @@
 """Short-lived tokens with fewer rights, signed offline by the holder of a key.
 
 A token is a JWT (EdDSA) whose `kid` is the id of the key, signed with the key's own secret. Its claims can only restrict the access
-of the key, and it is invalid as soon as the key is.
+of the key, and it is invalid as soon as the key is. The log records a token's writes under the id of that key.
 """
 
 from collections.abc import Callable

@@ -2,6 +2,7 @@
 
 LanceDB loses data when two processes write to one table. In the node's data folder no other process writes. Anywhere else
 several nodes may use one location, as a cluster does with `s3://...`: there each has a table named after the store id of its log.
+LanceDB finds a bucket's credentials by itself, in the environment or from the machine's role.
 """
 
 from pathlib import Path
