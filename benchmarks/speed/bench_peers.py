@@ -49,7 +49,7 @@ class History(NamedTuple):
 
 
 HISTORIES = History("assistant", 600), History("short", 1_000), History("short", 150, user_count=CHATS)
-"""The last fits into a prompt, and would outgrow that in two chats."""
+"""The last only just fits into a prompt: it would outgrow that in the next chat, so the recall model does not rest."""
 
 QUICK_HISTORIES = History("assistant", 100), History("short", 120)
 """Enough for a node to use the recall model."""

@@ -25,6 +25,7 @@ from engram.inference.pretrained.recall_model import load_recall_model
 from engram.inference.pretrained.sentence_model import MINILM_NAME
 from engram.workers.embedding.message_chunks import choose_chunks
 from engram_client import Engram
+from tests.deadlines import wait_until
 from tests.server_process import ServerProcess, find_free_port
 from tools.public_data import CONVERSATIONS_DIR
 
@@ -126,11 +127,12 @@ def main(folder: Path, kind: str, message_count: int, chat_count: int, user_coun
     chats = [[next(exchanges) for _ in range(CHAT_TURNS)] for _ in range(chat_count)]
     embedder = ExchangeEmbedder()
     with ServerProcess(folder / "node", find_free_port(), DEFAULTS) as node, Engram(node.url) as client:
-        users = [
-            _prepare_memories(EngramMemory(client, node.port, name), folder / name, embedder, history)
-            for name in (f"user-{number}" for number in range(user_count))
-        ]
+        engrams = {name: EngramMemory(client, node.port, name) for name in map("user-{}".format, range(user_count))}
+        users = [_prepare_memories(engram, folder / name, embedder, history) for name, engram in engrams.items()]
         results = _measure(node, users, chats)
+        # Only now: a read that ranks would end the model's rest for a memory that fits.
+        for engram in engrams.values():
+            wait_until(engram.is_ranked_by_model)
         assert not asyncio.run(read_metric(node.port, DEGRADED)), "some prompts were degraded"
     sys.stdout.buffer.write(msgspec.json.encode(results))
 
@@ -157,7 +159,6 @@ def _prepare_memories(
     for memory in memories:
         assert FACT.request in str(memory.play_turn("probe", PROBE)), f"{memory.name} misses the fact"
         _play_chat(memory, "warm-up", history[-CHAT_TURNS:])
-    assert engram.is_ranked_by_model()
     return memories
 
 
