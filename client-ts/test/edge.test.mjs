@@ -130,7 +130,7 @@ test("a slow write is not given up at a member that was overloaded", async () =>
     if (hosts.push(new URL(url).host) === 1) return new Response(JSON.stringify(problem), { status: 503 });
     await new Promise((resolve) => setTimeout(resolve, 3_300));
     signal.throwIfAborted();
-    return new Response(null, { status: 204, headers: { "Engram-Index": "7" } });
+    return jsonResponse({ messages: [{ id: "m1", index: 1, status: "created" }] });
   };
   await new Engram({ url: ["http://a:1", "http://b:1"], fetch }).session("s").add("Is the ferry late?");
   assert.deepEqual(hosts, [hosts[0], hosts[0]]);
