@@ -164,6 +164,11 @@ class Database(aiosqlite.Connection):
         """
         return await self.run(lambda connection: transact(connection, function, after))
 
+    async def release_cache(self) -> None:
+        """Free the cached pages. A failure of the file is left for the next call to raise."""
+        with suppress(FatalError):
+            await self.run(lambda connection: connection.execute("PRAGMA shrink_memory").close())
+
     async def truncate_wal(self, *, within_s: float | None = None) -> bool:
         """Checkpoint the write-ahead log and truncate it to zero bytes, so that no old page remains in it.
 

@@ -8,6 +8,7 @@ from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager, closing
 from pathlib import Path
 
+import psutil
 import pytest
 
 from engram.disk.bulk import insert_rows, select_by_keys
@@ -386,3 +387,26 @@ def test_event_loop_may_close_before_a_database_call_ends(tmp_path: Path) -> Non
     assert database.path.exists()
     del database
     gc.collect()  # here, where its warnings are expected
+
+
+@pytest.mark.linux("it counts the bytes that the process reads")
+async def test_a_released_cache_frees_its_pages_and_loses_nothing(tmp_path: Path) -> None:
+    def count_read_bytes() -> int:
+        return psutil.Process().io_counters().read_chars
+
+    async def scan() -> int:
+        before = count_read_bytes()
+        assert await database.run(lambda db: db.execute("SELECT length(hex(value)) FROM t").fetchall()) == [
+            (2_000_000,)
+        ]
+        return count_read_bytes() - before
+
+    database = await Database.open(tmp_path / "db", WAL)
+    try:
+        await database.run(lambda db: db.execute("CREATE TABLE t AS SELECT randomblob(1000000) AS value").close())
+        warm_bytes = await scan()
+        await database.release_cache()
+
+        assert warm_bytes < 500_000 < await scan()
+    finally:
+        await database.close()

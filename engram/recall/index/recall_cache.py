@@ -140,7 +140,7 @@ class RecallCaches:
         await asyncio.gather(*(cache.forget(session_keys) for cache in self.members))
 
     def clear(self) -> None:
-        """Drop everything, because the read models were replaced."""
+        """Drop everything, as after the read models were replaced."""
         TEXT_CACHES.clear()
         self._clear_other_texts()
         for cache in self.members:
