@@ -127,7 +127,8 @@ def main(folder: Path, kind: str, message_count: int, chat_count: int, user_coun
     chats = [[next(exchanges) for _ in range(CHAT_TURNS)] for _ in range(chat_count)]
     embedder = ExchangeEmbedder()
     with ServerProcess(folder / "node", find_free_port(), DEFAULTS) as node, Engram(node.url) as client:
-        engrams = {name: EngramMemory(client, node.port, name) for name in map("user-{}".format, range(user_count))}
+        names = [f"user-{number}" for number in range(user_count)]
+        engrams = {name: EngramMemory(client, node.port, name) for name in names}
         users = [_prepare_memories(engram, folder / name, embedder, history) for name, engram in engrams.items()]
         results = _measure(node, users, chats)
         # Only now: a read that ranks would end the model's rest for a memory that fits.

@@ -75,10 +75,12 @@ def test_the_program_on_notes_prints_the_profile_of_its_page(tmp_path: Path) -> 
     page = PROJECT / "docs" / "learning.md"
 
     with FakeNoteTaker() as model, ServerProcess(tmp_path, find_free_port(), model.environment) as node:
-        marked = "[health] I use a wheelchair."
-        model.override = lambda prompt: model.answer(prompt.replace("I use a wheelchair.", marked)).replace(
-            "Noted: I use", "The user uses"
-        )
+
+        def take_note(prompt: str) -> str:
+            marked = prompt.replace("I use a wheelchair.", "[health] I use a wheelchair.")
+            return model.answer(marked).replace("Noted: I use", "The user uses")
+
+        model.override = take_note
         printed = run(page, node.url, tmp_path)
 
     assert mask_variable_parts(code_blocks(page, "text")) in mask_variable_parts(printed)
