@@ -4,7 +4,7 @@
     python -m benchmarks.speed.bench_chat --against REV    one node beside one of 0.5.0 or later, with 40 users: five minutes
     python -m benchmarks.speed.bench_chat --quick          each part once, short
 
-200 users have 70 messages of LoCoMo each, in seven chats. Eight clients play their turns without a pause: a turn adds a
+70 users have 210 messages of LoCoMo each, in seven chats. Eight clients play their turns without a pause: a turn adds a
 question, reads the prompt, and adds an answer. Then the node grows into a cluster, so the histories are embedded only
 once. There the leader takes the writes, and all three nodes the prompts. All nodes and clients share this machine.
 
@@ -30,7 +30,6 @@ from rich.table import Table
 from benchmarks.measurement.cpu_time import group_pss_bytes, tree_cpu_time_s
 from benchmarks.speed.bench_revision import check_out
 from benchmarks.speed.chat_load import (
-    CHAT_MESSAGES,
     CHATS,
     CLIENTS,
     DEFAULTS,
@@ -50,6 +49,9 @@ from engram.node.memory_plan import detect_machine, plan_memory
 from engram.settings.config import Config
 from tests.cluster.cluster_process import Cluster, ClusterOptions
 from tests.server_process import PROJECT, ServerProcess, find_free_port
+
+CHAT_MESSAGES = 30
+"""Together too many for a prompt, so that the recall model works in every turn."""
 
 FRONTENDS = "engram_fronts"
 
@@ -78,7 +80,7 @@ class RunSizes(NamedTuple):
 
 
 FULL = RunSizes(
-    users=200,
+    users=70,
     warm_up_s=20,
     prompt_rounds=5,
     prompt_round_s=4,
@@ -202,7 +204,7 @@ async def _compare(folder: Path, revision: str, sizes: RunSizes) -> None:
         loads: dict[ServerProcess, ChatLoad] = {}
         for number, source in enumerate(sources):
             node = ServerProcess(folder / f"node-{number}", find_free_port(), DEFAULTS | {"PYTHONPATH": str(source)})
-            loads[stack.enter_context(node)] = ChatLoad(sizes.users)
+            loads[stack.enter_context(node)] = ChatLoad(sizes.users, CHAT_MESSAGES)
         console.print(f"writing and embedding {sizes.users * CHATS * CHAT_MESSAGES} messages on each node")
         await asyncio.gather(*(write_histories(load, node.port) for node, load in loads.items()))
         for node, load in loads.items():
@@ -253,7 +255,7 @@ def main(arguments: Sequence[str]) -> int:
     if sizes.users < CLIENTS:
         parser.error(f"--users is {sizes.users}, but each of the {CLIENTS} clients needs one")
     try:
-        load = ChatLoad(sizes.users)
+        load = ChatLoad(sizes.users, CHAT_MESSAGES)
     except FileNotFoundError as error:
         parser.error(f"{error.filename} is missing: run `make data`")
     load_recall_model(downloads=True)  # a node that cannot get it would go on without it

@@ -20,7 +20,7 @@ DEFAULTS = {"ENGRAM_FRONTS": "auto", "ENGRAM_RECALL_MODEL": "auto"}
 CLIENTS = 8
 CHATS = 7
 CHAT_MESSAGES = 10
-"""Together just enough for the recall model, which leaves out a history that a prompt can show whole."""
+"""Together enough to get vectors, but so few that a prompt of the default size shows them whole, and ranks nothing."""
 
 DEGRADED = "engram_contexts_degraded_total"
 PENDING = "engram_recall_vectors_pending"
@@ -40,16 +40,17 @@ Step = Callable[[Client, str], Awaitable[object]]
 class ChatLoad:
     """The users, and what they say."""
 
-    def __init__(self, user_count: int) -> None:
+    def __init__(self, user_count: int, chat_messages: int = CHAT_MESSAGES) -> None:
         conversations = load_conversations("LoCoMo", CONVERSATIONS_DIR)
         self.users = [f"user-{number}" for number in range(user_count)]
+        self._chat_messages = chat_messages
         self.texts = itertools.cycle(message.text for each in conversations for message in each.messages)
         self.questions = itertools.cycle(question.text for each in conversations for question in each.questions)
 
     async def write_history(self, client: Client, user: str) -> None:
         """Write a user's earlier chats."""
         for chat in range(CHATS):
-            roles = itertools.islice(itertools.cycle(("user", "assistant")), CHAT_MESSAGES)
+            roles = itertools.islice(itertools.cycle(("user", "assistant")), self._chat_messages)
             messages = [{"role": role, "content": next(self.texts)} for role in roles]
             body = {"messages": messages, "session": {"user_id": user}}
             await _post(client.writer, f"/sessions/{user}-{chat}/messages", body)
