@@ -151,7 +151,8 @@ def test_a_killed_node_has_every_acknowledged_write_and_rebuilds_nothing(windows
     node = Node(windows)
     with Engram(node.url) as engram:
         stored = read_texts(engram)
-    assert node.stop() == ""
+    [warning] = node.stop().splitlines()
+    assert "the last run of this node did not end cleanly" in warning
     assert (set(acknowledged) - set(stored), len(set(stored))) == (set(), len(stored))
     windows.check("engram", "verify")
 
