@@ -15,6 +15,7 @@ import tempfile
 import threading
 from collections.abc import Iterator
 from contextlib import contextmanager
+from functools import cache
 from pathlib import Path
 from typing import Self
 
@@ -56,6 +57,17 @@ def find_missing_programs() -> list[str]:
     return missing if UV.exists() else [*missing, "uv (make wine-drills)"]
 
 
+@cache
+def find_wine_command() -> tuple[str, ...]:
+    """Return the command that runs Wine without address randomization, unless a container forbids that.
+
+    Debian's Wine does not reserve the fixed addresses of Windows. When a randomized heap covers one, the process fails to start.
+    """
+    prefix = ("setarch", "--addr-no-randomize")
+    allowed = subprocess.run([*prefix, "true"], capture_output=True, check=False).returncode == 0
+    return (*prefix, "wine") if allowed else ("wine",)
+
+
 def to_windows(path: Path) -> str:
     return f"Z:{path}".replace("/", "\\")
 
@@ -79,7 +91,7 @@ class Windows:
         """Start a program of the environment, or of Windows, with pipes for its streams."""
         path = SCRIPTS / f"{program}.exe"
         process = subprocess.Popen(
-            ["wine", path if path.exists() else program, *arguments],
+            [*find_wine_command(), path if path.exists() else program, *arguments],
             cwd=self.home,
             env=self.environ | environ,
             stdin=subprocess.PIPE,
@@ -133,7 +145,7 @@ class Terminal:
         self.output = ""
         self._keyboard, device = pty.openpty()
         self.process = subprocess.Popen(
-            ["setsid", "--ctty", "wine", SCRIPTS / f"{program}.exe", *arguments],
+            ["setsid", "--ctty", *find_wine_command(), SCRIPTS / f"{program}.exe", *arguments],
             cwd=windows.home,
             env=windows.environ,
             stdin=device,
@@ -165,7 +177,7 @@ def run_wine() -> Iterator[None]:
     (ROOT / "prefix").mkdir(parents=True, exist_ok=True)
     _run_quietly("wineserver", "--persistent")
     try:
-        _run_quietly("wine", "wineboot")
+        _run_quietly(*find_wine_command(), "wineboot")
         if not (ROOT / "ready").exists():
             _install_python()
             _create_environment()
@@ -182,7 +194,8 @@ def _open_desktop() -> subprocess.Popen[bytes]:
     """Keep Wine's desktop running. Else the PDF parser would start it, and it would hold the parser's pipe open."""
     code = "import ctypes, sys; ctypes.windll.user32.GetDesktopWindow(); sys.stdin.read()"
     pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.DEVNULL, "stderr": subprocess.DEVNULL}
-    return subprocess.Popen(["wine", BASE_PYTHON / "python.exe", "-c", code], env=WINE_ENVIRON, **pipes)
+    command = [*find_wine_command(), BASE_PYTHON / "python.exe", "-c", code]
+    return subprocess.Popen(command, env=WINE_ENVIRON, **pipes)
 
 
 def _run_quietly(*command: str | Path) -> None:
@@ -206,7 +219,7 @@ def _install_python() -> None:
     )
     # numpy needs functions that Wine's C library lacks. In the registry, as the node's children get few variables.
     overrides = r"HKCU\Software\Wine\DllOverrides"
-    _run_quietly("wine", "reg", "add", overrides, "/v", "ucrtbase", "/d", "native,builtin", "/f")
+    _run_quietly(*find_wine_command(), "reg", "add", overrides, "/v", "ucrtbase", "/d", "native,builtin", "/f")
 
 
 def _create_environment() -> None:
