@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# `make pins`: writes requirements/*.txt from the bounds in pyproject.toml, for every platform and every Python from 3.11 on.
+# `make pins`: writes requirements/*.txt from the bounds in pyproject.toml, for every platform and every Python from that of .python-version on.
 # With --keep, a version changes only if the bounds require it. Needs `uv` on PATH.
 set -euo pipefail
 
@@ -9,9 +9,11 @@ case "$*" in
   *) echo "pins: unknown option $*; the only one is --keep" >&2; exit 2 ;;
 esac
 
+python=$(< .python-version)
+
 pin() {
   echo "requirements/$1.txt" >&2
-  uv pip compile --quiet --universal --python-version 3.11 --generate-hashes --no-annotate "$upgrade" \
+  uv pip compile --quiet --universal --python-version "$python" --generate-hashes --no-annotate "$upgrade" \
     --custom-compile-command 'make pins' --output-file "requirements/$1.txt" "${@:2}"
 }
 
@@ -28,7 +30,9 @@ done
 # These need other versions. Strands excludes the newest mcp, though it works with it.
 pin frameworks client/pyproject.toml --all-extras --group examples --group model-clients \
   --overrides <(grep '^mcp==' requirements/dev.txt | cut -d ' ' -f 1)
-for group in hermes peers release; do
+for group in peers release; do
   pin "$group" --group "$group"
 done
 pin hosts --group hosts --no-deps
+# Hermes does not run on the server's Python.
+python=3.11 pin hermes --group hermes
