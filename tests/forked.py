@@ -62,7 +62,7 @@ _question = msgspec.json.Decoder(StartRequest | ReapRequest)
 class ForkedProcess:
     """A forked server process, with a subset of the `subprocess.Popen` interface."""
 
-    def __init__(self, pid: int, template: "ForkServer") -> None:
+    def __init__(self, pid: int, template: ForkServer) -> None:
         self.pid = pid
         self.returncode: int | None = None
         self._template = template

@@ -197,7 +197,7 @@ class ServerProcess:
         try:
             with urllib.request.urlopen(f"{self.url}/ready", timeout=5) as response:
                 return bool(response.status == 200)
-        except (urllib.error.URLError, OSError):
+        except urllib.error.URLError, OSError:
             return False
 
     def _ended(self, within_s: float) -> bool:

@@ -19,7 +19,7 @@ from engram.api.routes import ROUTES
 from tools.client_wire import OMITTED_DESCRIPTIONS
 from tools.client_wire import RENAMED as RENAMED_IN_PYTHON
 
-Schema = Mapping[str, Any]
+type Schema = Mapping[str, Any]
 
 FOLDER = Path(__file__).parents[1] / "client-ts" / "src"
 

@@ -31,7 +31,7 @@ SEED = 20261229
 KEYED_PLAN = replace(PLAN, mode="keys", election_ms=3_000, environ={"ENGRAM_FRONTS": "0"})
 """A long timeout keeps the leader on a busy machine; frontends would start in one cluster and not in the other."""
 
-Writes = Mapping[str, Sequence[Turn]]
+type Writes = Mapping[str, Sequence[Turn]]
 """The messages of each connection, by its session."""
 
 

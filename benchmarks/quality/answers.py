@@ -1,7 +1,5 @@
 """The prompts of a QA run: one model answers from the context that the memory gives, and another judges the answer. Pure."""
 
-from typing import TypeVar
-
 import msgspec
 
 from benchmarks.quality.data import BenchmarkQuestion
@@ -39,8 +37,6 @@ if the criterion is about them. If the question asks for an order, an item count
 Reply in JSON, with one value for each criterion: {"reason": "one sentence", "criteria_met": [true, false]}"""
 
 RUBRIC_SCHEMA = object_schema(reason={"type": "string"}, criteria_met={"type": "array", "items": {"type": "boolean"}})
-
-ReplyT = TypeVar("ReplyT")
 
 
 class _RubricReply(msgspec.Struct):
@@ -95,8 +91,8 @@ def parse_rubric_verdict(reply: str, criterion_count: int) -> Verdict:
     return Verdict(correct=all(parsed.criteria_met), reason=parsed.reason, criteria_met=parsed.criteria_met)
 
 
-def _decode(reply: str, reply_type: type[ReplyT]) -> ReplyT:
+def _decode[ReplyT](reply: str, reply_type: type[ReplyT]) -> ReplyT:
     try:
         return msgspec.json.decode(reply[reply.find("{") : reply.rfind("}") + 1], type=reply_type)
-    except (msgspec.MsgspecError, RecursionError):
+    except msgspec.MsgspecError, RecursionError:
         raise ChatError(f"the verdict cannot be read: {reply[:200]!r}", permanent=False, kind="useless") from None

@@ -274,7 +274,7 @@ def _parse_session_start(date: Json) -> datetime | None:
     """Return when a session began, if its date can be read."""
     try:
         return parse_beam_day(date) or parse_longmemeval_time(date)
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         return None
 
 

@@ -314,5 +314,5 @@ def _parse_error_detail(response: bytes) -> str:
     """Return the detail in the body of an error."""
     try:
         return str(json.loads(response)["detail"])
-    except (ValueError, KeyError, TypeError):
+    except ValueError, KeyError, TypeError:
         return response[:300].decode(errors="replace")

@@ -88,7 +88,7 @@ class ComparisonRun(QaRun):
                             self._results.add(self._ask(model, history, question))
                             self._results.flush()
 
-    def _ask(self, model: ChatModel, history: "_History", question: BenchmarkQuestion) -> QaResult:
+    def _ask(self, model: ChatModel, history: _History, question: BenchmarkQuestion) -> QaResult:
         if question.kind not in RECALL_WITH_LOOK_UPS:
             turn = history.build_turn(question.kind, question.text)
             return collect_answer(partial(self._answer_turn, model), question, turn, context_ms=0)

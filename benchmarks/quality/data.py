@@ -272,7 +272,7 @@ def _locomo_turns(conversation: Json, where: str) -> Iterator[Turn]:
 def _parse_time(parse: Callable[[str], datetime], text: Json, where: str) -> datetime:
     try:
         return parse(text)
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         raise InvalidDatasetError(f"{where}: {text!r} is no date of this data set") from None
 
 

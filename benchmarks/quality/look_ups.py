@@ -13,7 +13,7 @@ from engram.inference.chat import ChatError
 
 TOOL_NAME: Final = "search_memory"
 
-Completer = Callable[[Mapping[str, Any]], Reply]
+type Completer = Callable[[Mapping[str, Any]], Reply]
 """Calls a model with the `arguments` of a prompt."""
 
 

@@ -7,7 +7,7 @@ import sys
 import time
 from collections.abc import Callable, Coroutine, Mapping
 from functools import partial
-from typing import Any, Literal, NamedTuple, TypeVar
+from typing import Any, Literal, NamedTuple
 from urllib.parse import urlsplit
 
 import msgspec
@@ -29,8 +29,7 @@ WAIT_S_MAX = 60.0
 
 Step = Literal["notes", "answers", "judging"]
 
-ReplyT = TypeVar("ReplyT")
-Sender = Callable[[TokenUsage], Coroutine[None, None, ReplyT]]
+type Sender[ReplyT] = Callable[[TokenUsage], Coroutine[None, None, ReplyT]]
 """Sends a request once, and adds its tokens to the argument."""
 
 OPTION_PREFIXES: dict[Step, str] = {"notes": "notes", "answers": "llm", "judging": "judge"}
@@ -43,7 +42,7 @@ class Usage(msgspec.Struct):
     input_tokens: int = 0
     output_tokens: int = 0
 
-    def __add__(self, other: "Usage") -> "Usage":
+    def __add__(self, other: Usage) -> Usage:
         return Usage(
             self.calls + other.calls, self.input_tokens + other.input_tokens, self.output_tokens + other.output_tokens
         )
@@ -137,7 +136,7 @@ class ChatModel:
         """Return the reply to the `arguments` of a prompt, which may be tool calls. Waits and raises like `complete`."""
         return self._complete(partial(self._tool_chat.complete, arguments))
 
-    def _complete(self, send: Sender[ReplyT]) -> ReplyT:
+    def _complete[ReplyT](self, send: Sender[ReplyT]) -> ReplyT:
         try:
             return self._retry(send, TRIES_MAX)
         except ChatError as error:
@@ -151,7 +150,7 @@ class ChatModel:
         except ChatError as error:
             raise ServerError(str(error)) from None
 
-    def _retry(self, send: Sender[ReplyT], tries_left: int) -> ReplyT:
+    def _retry[ReplyT](self, send: Sender[ReplyT], tries_left: int) -> ReplyT:
         wait_s, until_s = WAIT_S, time.perf_counter() + self._busy_s_max
         while True:
             self._interruption.check()
@@ -169,7 +168,7 @@ class ChatModel:
             self._interruption.pause(pause_s)
             wait_s = min(2 * wait_s, WAIT_S_MAX)
 
-    def _call(self, send: Sender[ReplyT]) -> ReplyT:
+    def _call[ReplyT](self, send: Sender[ReplyT]) -> ReplyT:
         tokens = TokenUsage()
         try:
             return self._runner.run(send(tokens))

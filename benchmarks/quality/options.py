@@ -238,7 +238,7 @@ def _parse_budgets(text: str) -> tuple[int, ...]:
 def _parse_price(text: str) -> Price:
     try:
         price = Price(*map(float, text.split(",")))
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         price = Price(-1, -1)
     if not all(0 <= part < float("inf") for part in price):
         raise argparse.ArgumentTypeError(f"{text!r} is not two prices of 0 or more, as in 2.5,10")

@@ -7,7 +7,6 @@ import time
 from collections.abc import Collection, Sequence
 from pathlib import Path
 from statistics import fmean
-from typing import Generic, TypeVar
 
 import msgspec
 
@@ -134,9 +133,6 @@ class QaResult(msgspec.Struct, kw_only=True):
     """Takes the place of `context` where the model was offered the tool."""
 
 
-ResultT = TypeVar("ResultT", RetrievalResult, QaResult)
-
-
 def score_ranking(
     sessions: Sequence[str], turns: Sequence[str], gold: tuple[frozenset[str], frozenset[str]]
 ) -> dict[str, float]:
@@ -149,7 +145,7 @@ def score_ranking(
     return scores
 
 
-class ResultsFile(Generic[ResultT]):
+class ResultsFile[ResultT: (RetrievalResult, QaResult)]:
     """The file with the results of the questions that are done."""
 
     def __init__(self, path: Path, kind: type[ResultT], *, resume: bool) -> None:

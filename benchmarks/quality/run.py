@@ -36,7 +36,7 @@ from engram.events import Role
 from engram.inference.builtin_embedder import BuiltinEmbedder
 from engram.inference.chat import ChatError
 
-Answerer = Callable[[BenchmarkQuestion, str], str]
+type Answerer = Callable[[BenchmarkQuestion, str], str]
 """Returns the answer to a question from its context, or raises a ChatError."""
 
 BASELINES: Mapping[str, Callable[[Sequence[DatasetMessage], BuiltinEmbedder], SearchMethod]] = {

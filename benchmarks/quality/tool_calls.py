@@ -106,7 +106,7 @@ class ToolChat:
         )
         try:
             return msgspec.json.decode(body, type=_Response)
-        except (msgspec.MsgspecError, UnicodeDecodeError):
+        except msgspec.MsgspecError, UnicodeDecodeError:
             raise ChatError(
                 f"{self._service_name} sent {len(body)} bytes that are no answer", permanent=False
             ) from None

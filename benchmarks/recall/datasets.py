@@ -176,7 +176,10 @@ def parse_locomo_time(text: str) -> datetime:
 
 def corrected_evidence(questions: Json, audit: Json) -> dict[int, Sequence[str]]:
     """Return the audit's evidence by question; it numbers conversations by a file that this one is a part of."""
-    numbered = [(*map(int, re.findall(r"\d+", error["question_id"])), error) for error in audit]
+    numbered: list[tuple[int, int, Json]] = []
+    for error in audit:
+        conversation, position = map(int, re.findall(r"\d+", error["question_id"]))
+        numbered.append((conversation, position, error))
     texts = [question["question"] for question in questions]
     votes = Counter(
         conversation

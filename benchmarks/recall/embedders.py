@@ -18,7 +18,7 @@ from engram.inference.remote.embedder import OpenAIEmbedder
 from engram.projections.primary.rows import VectorRow
 from engram.util.clock import SystemClock
 
-QueryPooler = Callable[[Mapping[str, float]], NDArray[np.float32]]
+type QueryPooler = Callable[[Mapping[str, float]], NDArray[np.float32]]
 """Returns the L2-normalized vector of a query for the weights that its words have in a scope."""
 
 
@@ -37,7 +37,7 @@ class QueryEmbedder(Protocol):
         """Return what makes the vector of a query from its words' weights."""
 
 
-AnyEmbedder = LocalEmbedder | QueryEmbedder
+type AnyEmbedder = LocalEmbedder | QueryEmbedder
 
 
 class MiniLmEmbedder:

@@ -27,7 +27,7 @@ from tools.public_data import CONVERSATIONS_DIR, HOW_TO_DOWNLOAD
 
 REPORTED_MEASURES = ("any@5", "all@10", "NDCG@10")
 
-Scores = Sequence[float]
+type Scores = Sequence[float]
 
 
 def rank_with_and_without_reranker(

@@ -31,7 +31,7 @@ class Message(NamedTuple):
     answered_id: str = ""
 
 
-Messages = tuple[Message, ...]
+type Messages = tuple[Message, ...]
 """A run begins with the system prompt and the task."""
 
 

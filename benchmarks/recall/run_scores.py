@@ -12,7 +12,7 @@ from typing import Final
 from benchmarks.recall.prompt_bill import CACHED_TOKENS_MIN, READ_PRICE, WRITE_PRICE
 from benchmarks.recall.run_messages import Call, Message, Messages, count_tokens
 
-Policy = Callable[[Messages, int], Messages]
+type Policy = Callable[[Messages, int], Messages]
 """Returns the prompt for the run so far and a budget."""
 
 PAUSE: Final = (Message("assistant", "I have paused."), Message("user", "continue"))

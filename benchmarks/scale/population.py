@@ -70,7 +70,7 @@ def session_id(user: int, session: int = 0) -> str:
     return f"chat-{user}-{session}"
 
 
-MessageSource = Callable[[int], tuple[str, Mapping[str, MetadataValue]]]
+type MessageSource = Callable[[int], tuple[str, Mapping[str, MetadataValue]]]
 """Returns the text and the metadata of a message by its number. The messages of a user have consecutive numbers."""
 
 

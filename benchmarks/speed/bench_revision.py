@@ -26,7 +26,7 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from functools import partial
 from pathlib import Path
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 import uvloop
 from rich.console import Console
@@ -39,8 +39,6 @@ from benchmarks.measurement.random_conversations import ConversationGenerator
 from benchmarks.speed.workloads import send_concurrently
 from engram.inference.builtin_embedder import TOKENIZER_FILE, VECTORS_FILE
 from tests.server_process import PROJECT, ServerProcess, find_free_port
-
-T = TypeVar("T")
 
 SEED = 20260601
 READER = "reader"
@@ -289,7 +287,7 @@ def _build_conversations(turns: Sequence[dict[str, str]]) -> list[bytes]:
     ]
 
 
-def _split(items: Sequence[T], size: int) -> list[Sequence[T]]:
+def _split[T](items: Sequence[T], size: int) -> list[Sequence[T]]:
     return [items[start : start + size] for start in range(0, len(items), size)]
 
 

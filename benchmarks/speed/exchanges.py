@@ -37,4 +37,4 @@ def _pair_by_role(conversation: Conversation) -> Iterator[Exchange]:
 
 def _pair_without_names(conversation: Conversation) -> Iterator[Exchange]:
     texts = [message.text.partition(": ")[2] for message in conversation.messages]
-    return map(Exchange, texts[::2], texts[1::2])
+    return map(Exchange, texts[::2], texts[1::2], strict=False)

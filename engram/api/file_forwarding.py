@@ -14,7 +14,7 @@ if TYPE_CHECKING:  # a standalone node does not load gRPC
     from engram.log.cluster import Cluster
 
 
-async def forward_file(context: RequestContext, cluster: "Cluster", target: str) -> RelayedReply:
+async def forward_file(context: RequestContext, cluster: Cluster, target: str) -> RelayedReply:
     """Return what the leader answers to an upload; raises like `forward_request` and `TextExtractor.extract`."""
     context.authorize("write")  # other writes leave this to the leader, but nobody may use the parsers without a key
     async with read_upload(context) as (data, digest):

@@ -74,7 +74,7 @@ class HandlerServices:
     new_id: Callable[[], str]
     readiness: Callable[[], Awaitable[Sequence[DependencyStatus]]]
     version: str
-    cluster: "Cluster | None" = None
+    cluster: Cluster | None = None
     """None: the node runs standalone."""
     digests: Callable[[], Digests | None] = lambda: None
     """The latest digests of the read models; None before the first."""

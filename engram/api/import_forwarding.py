@@ -27,7 +27,7 @@ _FIRST_LINE_PARAMETER: Final = "first_line"
 _result_decoder = msgspec.json.Decoder(Imported)
 
 
-async def forward_import(context: RequestContext, cluster: "Cluster", target: str) -> RelayedReply:
+async def forward_import(context: RequestContext, cluster: Cluster, target: str) -> RelayedReply:
     """Return what the leader answers to an import: to all parts together, or to the first that it refuses.
 
     Raises:
@@ -63,7 +63,7 @@ async def forward_import(context: RequestContext, cluster: "Cluster", target: st
 class _ImportForwarder:
     """Sends the parts of an import to the leader, and adds up their results."""
 
-    def __init__(self, context: RequestContext, cluster: "Cluster", target: str) -> None:
+    def __init__(self, context: RequestContext, cluster: Cluster, target: str) -> None:
         self._cluster = cluster
         self._path, query = split_target(target)
         self._query = dict(parse_qsl(query, keep_blank_values=True))

@@ -27,7 +27,7 @@ _NO_LEADER_MESSAGE = "no leader is known: an election is under way, or too few n
 _PRINTABLE = "".join(map(chr, range(0x21, 0x7F)))
 
 
-def redirect_to_leader(cluster: "Cluster | None", raw_target: str) -> UnavailableError:
+def redirect_to_leader(cluster: Cluster | None, raw_target: str) -> UnavailableError:
     """Return the error that redirects a request to the leader, or that says why there is none to redirect to.
 
     A node never redirects to itself: it does not lead, so the client would be redirected again and again.
@@ -81,7 +81,7 @@ def to_origin_form(raw_target: str) -> str:
     return quote(target.encode("utf-8", "surrogateescape"), safe=_PRINTABLE)
 
 
-async def forward_to_leader(context: QueryContext[Any], route: Route, cluster: "Cluster") -> RelayedReply:
+async def forward_to_leader(context: QueryContext[Any], route: Route, cluster: Cluster) -> RelayedReply:
     """Redirect the client to the leader, or forward its request if a redirect cannot work.
 
     Raises:

@@ -72,7 +72,7 @@ class MiddlewareChain:
         return result
 
 
-MiddlewareStep = Callable[[QueryContext[Any], MiddlewareChain], Awaitable[HandlerResult | None] | None]
+type MiddlewareStep = Callable[[QueryContext[Any], MiddlewareChain], Awaitable[HandlerResult | None] | None]
 """What it returns is awaited; most requests have nothing to wait for."""
 
 

@@ -260,7 +260,7 @@ class ListenerSite(Protocol):
         """Listen; raises OSError where that is not possible."""
 
 
-TlsSiteFactory = Callable[[web.BaseRunner, TlsAddress], ListenerSite]
+type TlsSiteFactory = Callable[[web.BaseRunner, TlsAddress], ListenerSite]
 
 
 class SiteFactory(Protocol):

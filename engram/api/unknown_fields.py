@@ -5,7 +5,7 @@ Bodies may have unknown fields, and programs rely on that. But if `"user"` or `"
 
 import re
 from difflib import get_close_matches
-from typing import Final, TypeVar
+from typing import Final
 
 import msgspec
 
@@ -23,11 +23,9 @@ _RESTRICTING_NAME: Final = re.compile(
 
 _fields_decoder = msgspec.json.Decoder(dict[str, object])
 
-Body = TypeVar("Body", bound=msgspec.Struct)
 
-
-def decode_with_unknown_fields(
-    data: bytes, decoder: "msgspec.json.Decoder[Body]", *, key_tenant: str | None = None
+def decode_with_unknown_fields[Body: msgspec.Struct](
+    data: bytes, decoder: msgspec.json.Decoder[Body], *, key_tenant: str | None = None
 ) -> tuple[Body, list[str]]:
     """Return `data` decoded, and the names of its unknown fields, which are ignored; null is the same as no field.
 

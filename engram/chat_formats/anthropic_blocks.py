@@ -108,7 +108,7 @@ def parse_call_arguments(text: object) -> Mapping[str, Any]:
     """Parse the arguments that a model wrote for a tool call. A value that is not a JSON object is returned under `input`."""
     try:
         value = msgspec.json.decode(text) if isinstance(text, str) and text else text or {}
-    except (msgspec.DecodeError, RecursionError):
+    except msgspec.DecodeError, RecursionError:
         value = text
     return value if isinstance(value, dict) else {"input": value}
 

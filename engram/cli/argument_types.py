@@ -49,7 +49,7 @@ def parse_time_zone(value: str) -> str:
     """Return the name of a time zone, if the system knows it."""
     try:
         ZoneInfo(value)
-    except (ZoneInfoNotFoundError, ValueError, OSError):
+    except ZoneInfoNotFoundError, ValueError, OSError:
         raise argparse.ArgumentTypeError(f"{value!r} is not a known time zone, such as Europe/Berlin") from None
     return value
 
@@ -58,7 +58,7 @@ def parse_encoding(value: str) -> str:
     """Return the name of a text encoding, if Python knows it."""
     try:
         "a".encode(value)
-    except (LookupError, ValueError):
+    except LookupError, ValueError:
         raise argparse.ArgumentTypeError(f"{value!r} is not a known encoding, such as windows-1251") from None
     return value
 

@@ -18,7 +18,7 @@ from engram.limits import FILE_BYTES_MAX, check_id
 
 OFFICE_LOCK_PREFIX: Final = "~$"
 
-OmissionKind = Literal["failed", "hidden", "excluded", "blank", "unsupported"]
+type OmissionKind = Literal["failed", "hidden", "excluded", "blank", "unsupported"]
 
 
 class LocalFile(NamedTuple):

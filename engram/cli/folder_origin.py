@@ -19,7 +19,7 @@ HASH_CHARACTERS: Final = 12
 UNKNOWN_FOLDER_ID: Final = "0" * HASH_CHARACTERS
 """Of files that an older version or a client has stored."""
 
-StoredFiles = Mapping[str, FileView]
+type StoredFiles = Mapping[str, FileView]
 """By their normalized names."""
 
 

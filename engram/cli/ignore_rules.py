@@ -51,7 +51,7 @@ class IgnoreRules(NamedTuple):
                     return None if rule.is_negated else rule.description
         return None
 
-    def descend(self, name: str) -> "IgnoreRules":
+    def descend(self, name: str) -> IgnoreRules:
         """Return the same rules for the entries of a subfolder."""
         return self._replace(levels=[(f"{prefix}{name}/", rules) for prefix, rules in self.levels])
 

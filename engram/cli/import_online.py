@@ -69,7 +69,7 @@ async def import_into_node(url: str, files: Sequence[str], policy: ImportPolicy,
     return 1 if refused else 0
 
 
-async def _import_file(sender: "PartSender", file: str, from_line: int, progress: ProgressReporter) -> int:
+async def _import_file(sender: PartSender, file: str, from_line: int, progress: ProgressReporter) -> int:
     size_bytes = 0 if file == STDIO_NAME else await asyncio.to_thread(_uncompressed_file_size, file)
     results: list[Imported] = []
     last_line = from_line - 1

@@ -5,7 +5,6 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from datetime import datetime
 from http import HTTPStatus
-from typing import TypeVar
 from urllib.parse import quote
 
 import msgspec
@@ -13,8 +12,6 @@ import msgspec
 from engram.cli.import_online import ATTEMPTS_MAX, RESPONSE_TIMEOUT_S
 from engram.cli.node_client import NodeClient, RefusedError, RemoteError, RetryPolicy, is_transient, open_client
 from engram.import_export.importers.session_resolver import SessionOwners, StoredMessage
-
-ResponseT = TypeVar("ResponseT")
 
 
 class _SessionResponse(msgspec.Struct):
@@ -47,7 +44,7 @@ class HttpTargetNode:
             return None
         return StoredMessage(message.role, message.content, round(message.timestamp.timestamp() * 1000))
 
-    def _get_json(self, response_type: type[ResponseT], *segments: str) -> ResponseT | None:
+    def _get_json[ResponseT](self, response_type: type[ResponseT], *segments: str) -> ResponseT | None:
         """Return None if there is no such thing, or the key may not see it. A conflict then stops the import."""
         if not {".", ".."}.isdisjoint(segments):  # a URL cannot have these
             return None

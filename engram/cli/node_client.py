@@ -9,7 +9,7 @@ from contextvars import ContextVar
 from dataclasses import dataclass
 from http import HTTPStatus
 from math import inf
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 from urllib.parse import urljoin
 from uuid import uuid4
 
@@ -47,8 +47,6 @@ _TRANSIENT_STATUSES = frozenset({429, 502, 503, 504})
 _NAME_MISMATCH_CODES = frozenset({62, 64})
 _VALIDITY_PROBLEMS = {9: "is not valid yet", 10: "has expired"}
 _UNKNOWN_AUTHORITY_CODES = frozenset({2, 7, 18, 19, 20, 21})
-
-ResponseT = TypeVar("ResponseT")
 
 
 _headers: ContextVar[Mapping[str, str]] = ContextVar("headers", default={})  # noqa: B039 - nobody changes it
@@ -101,7 +99,7 @@ class RetryPolicy:
     on_retry: Callable[[RemoteError, int], None] | None = None
     """Called before each retry, with the error and the number of failures so far."""
 
-    async def run(self, attempt: Callable[[], Awaitable[ResponseT]]) -> ResponseT:
+    async def run[ResponseT](self, attempt: Callable[[], Awaitable[ResponseT]]) -> ResponseT:
         """Return the result of the first `attempt` that succeeds; raise the error of the last one if none does."""
         loop = asyncio.get_running_loop()
         failures, deadline_s, wait_s = 0, inf, RETRY_S
@@ -166,13 +164,13 @@ class NodeClient:
         self._names_path = names_path
         self._has_own_key = has_own_key
 
-    def at(self, url: str) -> "NodeClient":
+    def at(self, url: str) -> NodeClient:
         """Return a client for another node of the cluster, with the same connections and key."""
         return NodeClient(
             self._session, url, url_option=self._url_option, names_path=self._names_path, has_own_key=self._has_own_key
         )
 
-    async def request_json(
+    async def request_json[ResponseT](
         self,
         method: str,
         path: str,
@@ -369,7 +367,7 @@ def _describe_certificate_error(error: Exception, host: str) -> str:
     return f"its certificate is not one that this machine trusts; {CA_FILE_VARIABLE} can name the file of its authority ({message})"
 
 
-def decode_response(url: str, data: bytes, response_type: type[ResponseT]) -> ResponseT:
+def decode_response[ResponseT](url: str, data: bytes, response_type: type[ResponseT]) -> ResponseT:
     """Decode a response of the node at `url` as one of the API's types.
 
     Raises:

@@ -62,7 +62,7 @@ async def _read_applied_index(path: Path) -> int:
             row = await reader.run(lambda connection: connection.execute("SELECT applied_index FROM state").fetchone())
         finally:
             await reader.close()
-    except (CorruptionError, StorageError):
+    except CorruptionError, StorageError:
         return 0
     return int(row[0]) if row else 0
 

@@ -13,7 +13,7 @@ if TYPE_CHECKING:
 class ProgressReporter:
     """Prints messages, and the progress of one step at a time."""
 
-    def __init__(self, console: "Console | None" = None) -> None:
+    def __init__(self, console: Console | None = None) -> None:
         from rich.console import Console  # noqa: PLC0415 - `engram serve` shows no progress
 
         self._console = console or Console(stderr=True, highlight=False, soft_wrap=True)

@@ -2,7 +2,7 @@
 
 import asyncio
 from collections.abc import Awaitable, Callable
-from typing import Final, TypeVar
+from typing import Final
 
 from engram.api.handlers.admin import FindingView, JobView, MoveView
 from engram.cli.node_client import RemoteError, open_client
@@ -14,7 +14,6 @@ POLL_S: Final = 0.5
 RESPONSE_TIMEOUT_S: Final = 30.0
 """Timeout for a request about a job."""
 
-JobStatusT = TypeVar("JobStatusT", JobView, MoveView)
 
 _REBUILT_SUBJECTS: Final = {"projections": "the read models are", "lancedb": "lancedb is", "redis": "redis is"}
 
@@ -57,7 +56,7 @@ async def _run_remote_job(url: str, path: str, body: object, progress: ProgressR
     return job
 
 
-async def watch_job(
+async def watch_job[JobStatusT: (JobView, MoveView)](
     job: JobStatusT,
     fetch_status: Callable[[], Awaitable[JobStatusT]],
     step_name: Callable[[JobStatusT], str],

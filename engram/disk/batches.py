@@ -6,7 +6,7 @@ first. The item that reaches the limit is still taken, so one that is larger tha
 
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import closing
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 import msgspec
 
@@ -16,12 +16,11 @@ BYTES_MAX: Final = 4 * 1024 * 1024
 """Batches of short messages end at their counts before this. A job needs up to ten times as much memory: one emoji makes Python keep four
 bytes for each character of a text, and SQLite, Arrow and other processes get copies."""
 
-Item = TypeVar("Item")
 
 _encode: Final = msgspec.msgpack.encode
 
 
-class Batch(list[Item]):
+class Batch[Item](list[Item]):
     """The leading items of a longer sequence."""
 
     def __init__(self, items: Iterable[Item] = (), *, is_full: bool = False) -> None:
@@ -40,7 +39,7 @@ def measure_row(row: object) -> int:
     return len(_encode(row))
 
 
-def take_batch(
+def take_batch[Item](
     items: Iterable[Item], count_max: int | None = None, measure: Callable[[Item], int] = measure_row
 ) -> Batch[Item]:
     """Return the leading items, up to the one that fills the batch; `items` is not advanced beyond it."""

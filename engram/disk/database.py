@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterable
 from contextlib import closing, suppress
 from pathlib import Path
 from traceback import clear_frames
-from typing import Any, NamedTuple, Self, TypeVar
+from typing import Any, NamedTuple, Self
 
 import aiosqlite
 
@@ -17,7 +17,6 @@ from engram.errors import CorruptionError, FatalError, FlushError, FolderLockedE
 Connection = sqlite3.Connection
 """Argument of the functions given to `Database.run`; named here so that callers need not import the driver."""
 
-Result = TypeVar("Result")
 
 _CORRUPTION_CODES = frozenset({sqlite3.SQLITE_CORRUPT, sqlite3.SQLITE_NOTADB})
 _LOCKED_CODES = frozenset({sqlite3.SQLITE_BUSY, sqlite3.SQLITE_LOCKED})
@@ -139,7 +138,7 @@ class Database(aiosqlite.Connection):
             raise
         return database
 
-    async def run(self, function: Callable[[Connection], Result]) -> Result:
+    async def run[Result](self, function: Callable[[Connection], Result]) -> Result:
         """Run `function` in the connection's thread, in one hop. Cancelling the caller does not stop it.
 
         Transactions and cursors that it leaves open end with it.
@@ -152,7 +151,7 @@ class Database(aiosqlite.Connection):
             raise self._failure
         return await self._execute(run_and_end_transaction, self._connection, function)
 
-    async def transact(
+    async def transact[Result](
         self, function: Callable[[Connection], Result], *, after: Callable[[], None] = lambda: None
     ) -> Result:
         """Run `function` in one transaction, in one hop: durable as the settings say, or without effect.
@@ -229,7 +228,7 @@ class Database(aiosqlite.Connection):
         self._stopped = super().stop()
         return self._stopped
 
-    async def _execute(self, fn: Callable[..., Result], *args: Any, **kwargs: Any) -> Result:
+    async def _execute[Result](self, fn: Callable[..., Result], *args: Any, **kwargs: Any) -> Result:
         # Every call of aiosqlite goes through here, so no driver's exception for a bad disk leaves this module.
         try:
             result: Result = await super()._execute(fn, *args, **kwargs)  # type: ignore[no-untyped-call]
@@ -260,7 +259,7 @@ async def rename_durably(path: Path, target: Path) -> None:
     await asyncio.to_thread(disk.move_durably, path, target)
 
 
-def transact(
+def transact[Result](
     connection: Connection, function: Callable[[Connection], Result], after: Callable[[], None] = lambda: None
 ) -> Result:
     """Return what `function` returns, run in one transaction; then `after` is called."""
@@ -276,7 +275,7 @@ def transact(
     return result
 
 
-def run_and_end_transaction(connection: Connection, function: Callable[[Connection], Result]) -> Result:
+def run_and_end_transaction[Result](connection: Connection, function: Callable[[Connection], Result]) -> Result:
     """Call `function` and return its result; end any transaction or cursor that it leaves open.
 
     Otherwise the connection would keep reading an old snapshot, and miss later writes of other connections.
@@ -308,7 +307,7 @@ def count_recovered_frames(connection: Connection) -> int:
     return max(int(frames), 0)
 
 
-def try_read_database(path: Path, function: Callable[[Connection], Result]) -> Result | None:
+def try_read_database[Result](path: Path, function: Callable[[Connection], Result]) -> Result | None:
     """Open the file at `path` read-only and return the result of `function`; None if the file cannot be read.
 
     Raises:

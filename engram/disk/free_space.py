@@ -10,7 +10,7 @@ from collections.abc import Awaitable, Callable, Mapping
 from contextlib import suppress
 from itertools import count
 from pathlib import Path
-from typing import Final, Self, TypeVar
+from typing import Final, Self
 
 from engram.disk import files as disk
 from engram.disk.checkpoint import checkpoint_wal
@@ -51,9 +51,8 @@ AMPLE_BYTES: Final = 64 * MEBIBYTE
 
 SPARE_FILE_NAME: Final = "spare"
 
-Result = TypeVar("Result")
 
-TransferLeadership = Callable[[], Awaitable[None]]
+type TransferLeadership = Callable[[], Awaitable[None]]
 """Transfers leadership to another node, if there is one."""
 
 _log = logging.getLogger(__name__)
@@ -182,7 +181,7 @@ class FreeSpaceGuard:
         database.survives_full_disk = True
         self._databases[database.path] = database
 
-    async def retry_while_full(self, write: Callable[[], Awaitable[Result]]) -> Result:
+    async def retry_while_full[Result](self, write: Callable[[], Awaitable[Result]]) -> Result:
         """Return what `write` returns, retried as long as the disk is full; a failed attempt must have no effect.
 
         Raises:

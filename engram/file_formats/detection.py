@@ -13,7 +13,7 @@ FileFormat = Literal[
     "text", "markdown", "html", "pdf", "word", "powerpoint", "excel", "opendocument", "rtf", "epub", "mail"
 ]
 
-Parser = Literal["html", "mail", "office", "pdf"]
+type Parser = Literal["html", "mail", "office", "pdf"]
 """A module of `parsers`. The one for Office files also reads RTF and EPUB, and tells all these apart."""
 
 ZIP_SIGNATURE: Final = b"PK\x03\x04"

@@ -11,7 +11,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from functools import cache
 from importlib import import_module
 from itertools import chain, islice
-from typing import TYPE_CHECKING, Final, NamedTuple, TypeAlias
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 from engram.file_formats.markup import format_row
 
@@ -75,7 +75,7 @@ class Footnote(NamedTuple):
     text: str
 
 
-Block: TypeAlias = Heading | Text | Table | Footnote
+type Block = Heading | Text | Table | Footnote
 
 
 def read_converted(text: str) -> Iterator[Block]:
@@ -133,17 +133,17 @@ def strip_inline_markup(markdown: str) -> str:
 
 
 @cache
-def _load_markdown_parser() -> "MarkdownIt":
+def _load_markdown_parser() -> MarkdownIt:
     parser: MarkdownIt = import_module("markdown_it").MarkdownIt()  # on first use: it would delay each start by 30 ms
     return parser.disable("reference")  # which would swallow short footnotes
 
 
-def _parse_markdown(text: str) -> list["Token"]:
+def _parse_markdown(text: str) -> list[Token]:
     parser = _load_markdown_parser()
     return parser.block.parse(text, parser, {}, []) or []
 
 
-def _find_open_block(tokens: Sequence["Token"]) -> int | None:
+def _find_open_block(tokens: Sequence[Token]) -> int | None:
     """Return the first line of the last block or item, which may go on after the window; None if nothing is lost by cutting it."""
     blocks = [token for token in tokens if token.map and token.level == (token.type == "list_item_open")]
     if not blocks or blocks[-1].map is None:
@@ -152,7 +152,7 @@ def _find_open_block(tokens: Sequence["Token"]) -> int | None:
     return None if is_container and blocks[-1].map[0] == 0 else blocks[-1].map[0]
 
 
-def _read_window(lines: Sequence[str], tokens: Sequence["Token"]) -> Iterator[Block]:
+def _read_window(lines: Sequence[str], tokens: Sequence[Token]) -> Iterator[Block]:
     end = 0
     for position, token in enumerate(tokens):
         if token.map is None or token.map[0] >= len(lines):

@@ -107,7 +107,7 @@ class _Outline:
 class _Footnotes:
     """The footnotes of a page or a file. Those that a passage refers to move there."""
 
-    def __init__(self, text: str, file_format: str, outer: "_Footnotes | None" = None) -> None:
+    def __init__(self, text: str, file_format: str, outer: _Footnotes | None = None) -> None:
         own = {} if file_format == "text" else blocks.find_footnotes(text)
         self._is_markdown = file_format == "markdown"
         self.texts: ChainMap[str, str] = ChainMap(own) if outer is None else outer.texts.new_child(own)

@@ -84,7 +84,7 @@ class Inventory:
         """Return how many items of a kind the sessions contain."""
         return sum(key.kind == kind and version.digest is not None for key, version in self.items.items())
 
-    def find_missing_in(self, copy: "Inventory") -> list[ItemKey]:
+    def find_missing_in(self, copy: Inventory) -> list[ItemKey]:
         """Return what `copy` lacks, or has in another version that is not newer. It may have other things besides."""
         return [
             *(ItemKey(name, "session") for name, event in self.sessions.items() if not copy.has_session_for(event)),
@@ -95,7 +95,7 @@ class Inventory:
             ),
         ]
 
-    def find_rival_notes_in(self, copy: "Inventory") -> list[ItemKey]:
+    def find_rival_notes_in(self, copy: Inventory) -> list[ItemKey]:
         """Return the notes that `copy` took by itself from messages that were read here, too.
 
         Each would double a note, or bring back a forgotten one. Where a client of `copy` has edited a message's notes, these stay.
@@ -112,7 +112,7 @@ class Inventory:
             and key not in self.items and not copy.is_deleted(key)
         ]  # fmt: skip
 
-    def _is_note_refused(self, key: ItemKey, copy: "Inventory") -> bool:
+    def _is_note_refused(self, key: ItemKey, copy: Inventory) -> bool:
         """Return whether an item is a note that `copy` does not take, because of what a client has deleted or edited there."""
         messages = self.note_messages.get(key)
         if messages is None or key in copy.items:

@@ -144,7 +144,7 @@ def describe_file_type(first_bytes: bytes) -> str:
             return f"it is {description}"
     try:
         problem = msgspec.json.decode(first_bytes, type=_ProblemResponse)
-    except (msgspec.MsgspecError, UnicodeDecodeError):
+    except msgspec.MsgspecError, UnicodeDecodeError:
         pass
     else:
         if problem.type.startswith("urn:engram:problem:"):

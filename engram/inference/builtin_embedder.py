@@ -261,10 +261,10 @@ class BuiltinEmbedder:
             return _pack_token_ids(self._encode(text))
 
     def _sum_token_vectors(self, tokens: PackedTokenIds) -> Vectors:
-        total: Vectors
         if len(tokens) == TOKEN_BYTES:  # as most words of a query
-            total = self._matrix[int.from_bytes(tokens, sys.byteorder)].astype(np.float32, copy=False)
-            return total
+            row: Vectors = self._matrix[int.from_bytes(tokens, sys.byteorder)].astype(np.float32, copy=False)
+            return row
+        total: Vectors
         token_ids = np.frombuffer(tokens, np.uint16)
         if len(token_ids) <= TOKENS_PER_SUM:
             total = np.add.reduce(self._read_vectors(token_ids))

@@ -37,7 +37,7 @@ class TokenUsage:
         return self.input + self.output
 
 
-FailureKind = Literal["failed", "busy", "unpaid", "refused", "late", "cut", "useless"]
+type FailureKind = Literal["failed", "busy", "unpaid", "refused", "late", "cut", "useless"]
 """Any other failure of the server; it asks to try again later; the account has no credit; a request that it finds invalid; no answer in
 time; an answer that the server ended early; one that is not what was asked for.
 

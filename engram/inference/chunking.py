@@ -5,9 +5,7 @@ Pure. Lengths are UTF-8 bytes: no tokenizer makes more tokens than that, so one 
 
 import re
 from collections.abc import Iterator, Sequence
-from typing import NamedTuple, TypeVar
-
-T = TypeVar("T")
+from typing import NamedTuple
 
 
 class TextSpan(NamedTuple):
@@ -39,7 +37,7 @@ def split_text(text: str, bytes_max: int) -> list[TextSpan]:
     return spans
 
 
-def group_by_size(items: Sequence[T], sizes: Sequence[int], *, items_max: int, size_max: int) -> Iterator[list[T]]:
+def group_by_size[T](items: Sequence[T], sizes: Sequence[int], *, items_max: int, size_max: int) -> Iterator[list[T]]:
     """Yield `items` in order, in groups within both limits; one that is over the size alone is a group of its own."""
     batch: list[T] = []
     batch_size = 0

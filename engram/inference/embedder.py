@@ -13,7 +13,7 @@ from numpy.typing import NDArray
 
 from engram.errors import UnavailableError
 
-Matrix = NDArray[np.float32]
+type Matrix = NDArray[np.float32]
 """One row a text, L2-normalized; a text without a vector, such as an empty one, has a row of zeros."""
 
 
@@ -68,7 +68,7 @@ class RemoteEmbedder(Protocol):
         """
 
 
-FailureKind = Literal["unreachable", "timeout", "limited", "refused", "failed", "unusable"]
+type FailureKind = Literal["unreachable", "timeout", "limited", "refused", "failed", "unusable"]
 """In order: no connection; timeout; rate limit; 4xx; 5xx; a response without the expected vectors."""
 
 

@@ -31,7 +31,7 @@ from engram.util.clock import Clock
 
 EmbedderKind = Literal["builtin", "minilm", "multilingual", "openai"]
 
-AnyEmbedder = BuiltinEmbedder | PretrainedEmbedder | OpenAIEmbedder
+type AnyEmbedder = BuiltinEmbedder | PretrainedEmbedder | OpenAIEmbedder
 """Those that a setting can name."""
 
 FIXED_DIMENSION_MODEL: Final = "text-embedding-ada-002"

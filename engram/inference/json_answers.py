@@ -7,14 +7,11 @@ import json
 import re
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
-from typing import Final, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 
 import msgspec
 
 from engram.inference.chat import ChatError
-
-AnswerT = TypeVar("AnswerT", bound=msgspec.Struct)
-ReadingT = TypeVar("ReadingT")
 
 WRAPPERS_MAX: Final = 3
 """Objects, lists and strings around the answer that are looked into."""
@@ -36,7 +33,7 @@ class _Scan(NamedTuple):
     """Parts that begin like JSON, and cannot be read."""
 
 
-def decode_json_answer(answer: str, kind: type[AnswerT]) -> AnswerT:
+def decode_json_answer[AnswerT: msgspec.Struct](answer: str, kind: type[AnswerT]) -> AnswerT:
     """Return the object in an answer. Its first field identifies it.
 
     Raises:
@@ -47,7 +44,7 @@ def decode_json_answer(answer: str, kind: type[AnswerT]) -> AnswerT:
     fields = {key: value for key, value in _only_reading(objects).items() if value is not None}
     try:
         return msgspec.json.decode(json.dumps(fields), type=kind, strict=False)
-    except (msgspec.MsgspecError, RecursionError):
+    except msgspec.MsgspecError, RecursionError:
         raise _unreadable() from None
 
 
@@ -71,7 +68,7 @@ def decode_json_list(answer: str, name: str, *, item_field: str) -> list[msgspec
     return [msgspec.Raw(json.dumps(item)) for item in _only_reading(lists)]
 
 
-def _only_reading(readings: Sequence[ReadingT]) -> ReadingT:
+def _only_reading[ReadingT](readings: Sequence[ReadingT]) -> ReadingT:
     if not readings or any(reading != readings[0] for reading in readings):
         raise _unreadable()
     return readings[0]
@@ -135,7 +132,7 @@ def _scan(answer: str) -> _Scan:
         text, position = _repair_value(answer, start.start())
         try:
             values.append(json.loads(text, strict=False))
-        except (ValueError, RecursionError):
+        except ValueError, RecursionError:
             broken.append(answer[start.start() : position])
     return _Scan(values, broken)
 

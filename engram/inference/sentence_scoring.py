@@ -47,7 +47,7 @@ STEP_WEIGHT: Final = 0.12
 LINE_BYTES = 12
 """About what a speaker and a day take up."""
 
-TermExtractor = Callable[[str], Collection[int]]
+type TermExtractor = Callable[[str], Collection[int]]
 """Returns the content words of a text as numbers; all forms of a word have the same number."""
 
 _QUESTION = re.compile(r"[?？؟]['\")\]*]*\Z")  # noqa: RUF001 - the question marks of other scripts
@@ -82,10 +82,10 @@ class Sentence(NamedTuple):
     """Bytes that it takes up in a summary, with its answer."""
     is_step: bool
     """Whether it is a tool's, or only announces a call."""
-    answer: "Sentence | None" = None
+    answer: Sentence | None = None
 
     @property
-    def parts(self) -> "tuple[Sentence, ...]":
+    def parts(self) -> tuple[Sentence, ...]:
         """The sentence, and its answer."""
         return (self,) if self.answer is None else (self, self.answer)
 

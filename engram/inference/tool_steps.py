@@ -8,7 +8,7 @@ from typing import Final, Literal
 
 from engram.inference.summarizer import TranscriptLine
 
-StepKind = Literal["talk", "call", "result", "report"]
+type StepKind = Literal["talk", "call", "result", "report"]
 """In order: any other message; an assistant's message that a tool answers; a tool's result; an assistant's message without a call, after
 results.
 """

@@ -10,7 +10,7 @@ from collections.abc import Collection, Sequence
 from functools import lru_cache
 from typing import Final, Literal, NamedTuple
 
-WordClass = Literal["number", "polite", "self", "duty", "decision"]
+type WordClass = Literal["number", "polite", "self", "duty", "decision"]
 """Class of a word."""
 
 WORDS_MAX: Final = 20_000

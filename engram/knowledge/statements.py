@@ -17,7 +17,7 @@ COLLECTION: Final = STATEMENTS_COLLECTION
 StatementOrigin = Literal["client", "rules", "model"]
 """The origin of a statement: a client added it, or rules or a model found it in a message."""
 
-Topic = tuple[str, str]
+type Topic = tuple[str, str]
 """Subject and relation, as they are compared: only statements with the same topic can end one another."""
 
 

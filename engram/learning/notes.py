@@ -126,7 +126,7 @@ class NoteSet:
                 if stored.note.kind in CRITICAL_KINDS and not _differs_only_in_numbers(stored.note, later.note):
                     self._earlier_critical[successor.note_id].append(stored)
 
-    def filter(self, keep: Callable[[StoredNote], bool]) -> "NoteSet":
+    def filter(self, keep: Callable[[StoredNote], bool]) -> NoteSet:
         """Return some of the notes. A note that is left out replaces nothing."""
         kept = list(filter(keep, self.with_repeats))
         return self if len(kept) == len(self.with_repeats) else NoteSet(kept)

@@ -28,7 +28,7 @@ def parse_proposal(raw: msgspec.Raw) -> Proposal | None:
     """Return a note; None if it is no JSON object. A field that is missing, or makes no sense, is empty."""
     try:
         decoded = msgspec.json.decode(raw, type=dict[str, object])
-    except (msgspec.MsgspecError, RecursionError):
+    except msgspec.MsgspecError, RecursionError:
         return None
     fields = {name.strip().lower(): value for name, value in decoded.items()}
     return Proposal(

@@ -3,7 +3,7 @@
 from collections import Counter
 from collections.abc import Iterable
 from hashlib import blake2b
-from typing import Annotated, ClassVar, Final, Literal, NamedTuple, TypeVar
+from typing import Annotated, ClassVar, Final, Literal, NamedTuple
 
 import msgspec
 
@@ -89,7 +89,7 @@ class DailyUsage(StateRecord, frozen=True, kw_only=True):
         shares = self._shares_at(now_ms)
         return shares.get(share_id, min(shares.values()) if len(shares) >= SHARES_MAX else 0)
 
-    def add(self, tokens: int, now_ms: int, share_id: str | None = None) -> "DailyUsage":
+    def add(self, tokens: int, now_ms: int, share_id: str | None = None) -> DailyUsage:
         """Return the usage after a call."""
         shares = Counter(self._shares_at(now_ms))
         if share_id is not None:
@@ -122,10 +122,7 @@ class CheckResult(StateRecord, frozen=True, kw_only=True):
     points: int = 0
 
 
-StateT = TypeVar("StateT", bound=StateRecord)
-
-
-def decode_state(kind: type[StateT], row: RecordRow | None) -> StateT:
+def decode_state[StateT: StateRecord](kind: type[StateT], row: RecordRow | None) -> StateT:
     """Return the value of a record; the defaults if there is none, or if an import brought something else."""
     try:
         return kind() if row is None else msgspec.json.decode(row.value, type=kind)

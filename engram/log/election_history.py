@@ -28,7 +28,7 @@ class Election(NamedTuple):
 class ElectionHistory:
     """The last elections, in memory only."""
 
-    def __init__(self, clock: Clock, metrics: "Metrics") -> None:
+    def __init__(self, clock: Clock, metrics: Metrics) -> None:
         self.latest: deque[Election] = deque(maxlen=HISTORY_LENGTH)
         """Oldest first."""
         self._clock = clock

@@ -31,7 +31,7 @@ class LogPosition(NamedTuple):
 class ProposalQueue:
     """Proposals that are not known to be committed yet. `flush` comes before every other call of the core."""
 
-    def __init__(self, clock: Clock, metrics: "Metrics") -> None:
+    def __init__(self, clock: Clock, metrics: Metrics) -> None:
         self._clock = clock
         self._metrics = metrics
         self._payloads: list[bytes] = []

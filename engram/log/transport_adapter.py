@@ -311,7 +311,7 @@ class TransportAdapter(MessageSender, TransportHandler):
         """Note that the sender of `hello` was refused."""
         self._claims.record_refusal(hello, refusal, asyncio.get_running_loop().time())
 
-    def _get_newer_disk(self, node_id: int) -> "_NewerDisk | None":
+    def _get_newer_disk(self, node_id: int) -> _NewerDisk | None:
         """Return the disk that a node was added with by an entry which is not applied here yet."""
         newer = self._newer_disks.get(node_id)
         return newer if newer is not None and newer.log_index > self._replica.applied_index else None

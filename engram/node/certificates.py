@@ -35,7 +35,7 @@ class NodeCertificates:
         self,
         config: Config,
         nodes: NodeTls | None,
-        cluster: "Cluster | None",
+        cluster: Cluster | None,
         clock: Clock,
         reload_requested: asyncio.Event,
     ) -> None:

@@ -77,7 +77,7 @@ class PrettyHandler(logging.Handler):
         except Exception:  # noqa: BLE001 - a line that cannot be written must not stop the node
             self.handleError(record)
 
-    def _format_line(self, record: logging.LogRecord) -> "Text":
+    def _format_line(self, record: logging.LogRecord) -> Text:
         from rich.text import Text  # noqa: PLC0415 - likewise
 
         line = Text(f"{_format_time(record)} ", style="dim", end="")

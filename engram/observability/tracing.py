@@ -9,15 +9,13 @@ The names of `gen_ai.memory` are OpenTelemetry's for memory, of its semantic con
 from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from contextvars import ContextVar
-from typing import Any, Final, NamedTuple, TypeVar
+from typing import Any, Final, NamedTuple
 from urllib.parse import unquote
 
 from msgspec import Struct
 
 from engram.errors import ConfigError
 from engram.util.clock import Clock
-
-T = TypeVar("T")
 
 QUEUE_SPANS: Final = 8_192
 """Limit of spans that wait for the collector. More are dropped, so that a collector that is away delays no request."""
@@ -161,7 +159,7 @@ def record_stage(name: str, seconds: float) -> None:
         trace.record_stage(name, seconds)
 
 
-async def time_stage(name: str, work: Awaitable[T]) -> T:
+async def time_stage[T](name: str, work: Awaitable[T]) -> T:
     """Return the result of `work`, and note it as a stage of the current request."""
     trace = _current.get()
     if trace is None:
@@ -170,7 +168,7 @@ async def time_stage(name: str, work: Awaitable[T]) -> T:
         return await work
 
 
-_tracer: ContextVar["Tracer | None"] = ContextVar("tracer", default=None)
+_tracer: ContextVar[Tracer | None] = ContextVar("tracer", default=None)
 """The tracer of the current task, and of those that it starts."""
 
 

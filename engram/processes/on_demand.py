@@ -13,7 +13,7 @@ from typing import Final, Never
 
 from engram.errors import TimedOutError
 from engram.processes.rpc import RpcChannel, open_channel
-from engram.processes.rpc_method import RequestT, ResponseT, RpcMethod
+from engram.processes.rpc_method import RpcMethod
 from engram.processes.supervisor import supervise
 from engram.util.clock import Clock
 
@@ -39,7 +39,9 @@ class OnDemandProcess:
         """While the process starts or runs: expires after `idle_s` without a request."""
         self._channel: RpcChannel | None = None
 
-    async def call(self, method: RpcMethod[RequestT, ResponseT], request: RequestT) -> ResponseT | None:
+    async def call[RequestT, ResponseT](
+        self, method: RpcMethod[RequestT, ResponseT], request: RequestT
+    ) -> ResponseT | None:
         """Call a method and return its response; None: the process is not running, or has just exited, so the caller must do the work.
 
         Raises:

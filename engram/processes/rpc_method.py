@@ -3,17 +3,13 @@
 import asyncio
 from collections.abc import Callable, Coroutine
 from types import NoneType
-from typing import Any, Final, Generic, NamedTuple, TypeAlias, TypeVar, cast, overload
+from typing import Any, Final, NamedTuple, cast, overload
 
 import msgspec
 import numpy as np
 
-T = TypeVar("T")
-RequestT = TypeVar("RequestT")
-ResponseT = TypeVar("ResponseT")
 
-
-class DeferredResponse(NamedTuple, Generic[ResponseT]):
+class DeferredResponse[ResponseT](NamedTuple):
     """A response that a future will provide, which is cheaper than a task."""
 
     future: asyncio.Future[Any]
@@ -22,7 +18,7 @@ class DeferredResponse(NamedTuple, Generic[ResponseT]):
     """Converts the future's result to the response."""
 
 
-HandlerResult: TypeAlias = DeferredResponse[ResponseT] | Coroutine[Any, Any, ResponseT] | ResponseT
+type HandlerResult[ResponseT] = DeferredResponse[ResponseT] | Coroutine[Any, Any, ResponseT] | ResponseT
 """What a handler may return."""
 
 
@@ -34,7 +30,7 @@ class RpcHandler(NamedTuple):
     encode: Callable[[Any], bytes]
 
 
-class ValueCodec(Generic[T]):
+class ValueCodec[T]:
     """Serializes values of a type. Bytes stay as they are, and arrays may be anywhere in a value."""
 
     def __init__(self, kind: type[T]) -> None:
@@ -46,7 +42,7 @@ class ValueCodec(Generic[T]):
         )
 
 
-class RpcMethod(Generic[RequestT, ResponseT]):
+class RpcMethod[RequestT, ResponseT]:
     """A method that one process can call in another. Use `NoneType` where there is no request or no response."""
 
     def __init__(self, name: str, request_type: type[RequestT], response_type: type[ResponseT]) -> None:
@@ -56,7 +52,7 @@ class RpcMethod(Generic[RequestT, ResponseT]):
 
     @overload
     def bind_handler(
-        self: "RpcMethod[None, ResponseT]", function: Callable[[], HandlerResult[ResponseT]]
+        self: RpcMethod[None, ResponseT], function: Callable[[], HandlerResult[ResponseT]]
     ) -> RpcHandler: ...
 
     @overload
@@ -69,7 +65,7 @@ class RpcMethod(Generic[RequestT, ResponseT]):
         return RpcHandler(self.name, handle, self.response_codec.encode)
 
 
-def optional_type(kind: type[T]) -> type[T | None]:
+def optional_type[T](kind: type[T]) -> type[T | None]:
     """Return the type of a response that may be None."""
     return cast("type[T | None]", kind | None)
 

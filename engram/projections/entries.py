@@ -1,7 +1,7 @@
 """Reading the entries of a log and the events in them: the log of a running node, of a stopped one, or an erased copy."""
 
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Sequence
-from typing import Final, Protocol, TypeVar
+from typing import Final, Protocol
 
 from engram.errors import CorruptionError
 from engram.events import decode
@@ -18,8 +18,6 @@ GAP_ENTRIES_MAX: Final = 8
 
 RUN_ENTRIES_MAX: Final = 256
 """The longest span of entries that one read covers."""
-
-Entry_co = TypeVar("Entry_co", bound="LogEntry", covariant=True)
 
 
 class LogEntry(Protocol):
@@ -49,10 +47,10 @@ class ReadableLog(Protocol):
         """Return the first committed entries after the index `after`, `limit` at most; none only at the end."""
 
 
-class ReadEntries(Protocol[Entry_co]):
+class ReadEntries[EntryT: LogEntry](Protocol):
     """The `read` method of a log."""
 
-    def __call__(self, after: int, limit: int) -> Awaitable[Sequence[Entry_co]]:
+    def __call__(self, after: int, limit: int) -> Awaitable[Sequence[EntryT]]:
         """Return the first entries after the index `after`, `limit` at most; none only at the end."""
 
 
@@ -75,7 +73,7 @@ def decode_entry(entry: LogEntry) -> DecodedEntry:
         raise CorruptionError(f"log entry {entry.index}: {error}") from error
 
 
-async def read_in_batches(read: ReadEntries[Entry_co], after: int) -> AsyncIterator[Sequence[Entry_co]]:
+async def read_in_batches[EntryT: "LogEntry"](read: ReadEntries[EntryT], after: int) -> AsyncIterator[Sequence[EntryT]]:
     """Yield all entries after the index `after`, in order."""
     while batch := await read(after, READ_BATCH_ENTRIES):
         yield batch

@@ -38,7 +38,7 @@ BATCH_ERASURES: int = 256
 ENTRIES_MAX: int = 4_096
 """Entries rewritten at a time, unless what remains of them fills a batch."""
 
-_ErasuresByEntry = dict[int, dict[Erasure, bool]]
+type _ErasuresByEntry = dict[int, dict[Erasure, bool]]
 """By log index: the erasures that concern an entry, in order, each with whether the entry had an effect on its session."""
 
 

@@ -11,15 +11,13 @@ import re
 from collections.abc import Iterable, Iterator, Mapping, MutableMapping
 from io import StringIO
 from pathlib import Path
-from typing import Final, TypeVar
+from typing import Final
 
 from dotenv.parser import Binding, parse_stream
 
 from engram.errors import ConfigError
 from engram.settings.catalog import CLIENT_NAMES, COMMON_WRONG_NAMES, ENGRAM_PREFIX, OLD_NAMES, SETTINGS, Setting
 from engram.settings.parsers import EXPECTED_PATH_MESSAGE
-
-T = TypeVar("T")
 
 TYPO_SIMILARITY_MIN = 0.85
 """How close a name in `.env` must be to one of ours before it is taken for a typo: 1 is equal."""
@@ -77,7 +75,7 @@ class EnvironmentReader:
         self._ignored_names: set[str] = set()
         self._values = {name: value for name, raw in self._raw_values.items() if (value := strip_quotes(raw))}
 
-    def get(self, setting: Setting[T]) -> T:
+    def get[T](self, setting: Setting[T]) -> T:
         """Return the value of `setting`; its default when it is unset or wrong."""
         name = setting.name
         if setting.old_name and name not in self._values and setting.old_name in self._values:
@@ -94,7 +92,7 @@ class EnvironmentReader:
             self.add_problem(f"{name} {description}: {error}")
             return setting.default
 
-    def is_set(self, setting: Setting[T]) -> bool:
+    def is_set[T](self, setting: Setting[T]) -> bool:
         """Return whether it is set."""
         return setting.name in self._values
 

@@ -21,7 +21,7 @@ def apply_folder_models(reader: EnvironmentReader, folder: Path, *, keeps_embedd
     """Give `reader` the folder's values of the settings that it leaves open."""
     try:
         stored = msgspec.json.decode((folder / FILE_NAME).read_bytes(), type=dict[str, str])
-    except (FileNotFoundError, NotADirectoryError, PermissionError):  # a client may have no right to read the folder
+    except FileNotFoundError, NotADirectoryError, PermissionError:  # a client may have no right to read the folder
         return
     except (OSError, msgspec.MsgspecError) as error:
         reader.add_problem(

@@ -5,12 +5,10 @@ import re
 from collections.abc import Callable, Mapping
 from ipaddress import IPv6Address
 from pathlib import Path
-from typing import Final, Literal, TypeVar
+from typing import Final, Literal
 from urllib.parse import urlsplit
 
 from engram.util.addresses import PORT_MAX, Address, parse_address
-
-T = TypeVar("T")
 
 LogLevel = Literal["critical", "error", "warning", "info", "debug"]
 
@@ -98,7 +96,7 @@ def parse_hour(value: str) -> int | None:
         raise ValueError("it takes `off` or an hour from 0 to 23") from None
 
 
-def choice_parser(options: Mapping[str, T]) -> Callable[[str], T]:
+def choice_parser[T](options: Mapping[str, T]) -> Callable[[str], T]:
     """Return a parser for the names of `options`."""
 
     def parse(value: str) -> T:

@@ -6,12 +6,10 @@ from collections.abc import Callable, Sequence
 from contextlib import suppress
 from datetime import UTC, datetime
 from pathlib import Path
-from typing import Any, Final, Generic, NamedTuple, Never, TypeVar
+from typing import Any, Final, NamedTuple, Never
 
 from engram.errors import ConfigError
 from engram.util.clock import Clock
-
-T = TypeVar("T")
 
 RELOAD_INTERVAL_S: Final = 10.0
 """How often the files are checked for changes."""
@@ -23,7 +21,7 @@ EXPIRY_WARNING_S: Final = 14 * DAY_S
 _log = logging.getLogger(__name__)
 
 
-class LoadedCertificate(NamedTuple, Generic[T]):
+class LoadedCertificate[T](NamedTuple):
     """The object that was built from a certificate's files, and when the certificate expires."""
 
     value: T
@@ -31,7 +29,7 @@ class LoadedCertificate(NamedTuple, Generic[T]):
     """Since the Unix epoch."""
 
 
-class ReloadableCertificate(Generic[T]):
+class ReloadableCertificate[T]:
     """The certificate of a listener, which is reloaded when its files change.
 
     Only new connections use a new certificate. Open connections continue, even after their certificate has expired.

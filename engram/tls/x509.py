@@ -47,7 +47,7 @@ def parse_certificate(chain: bytes, key: bytes) -> CertificateInfo:
         private = load_pem_private_key(key, None)
     except TypeError:
         raise ValueError("the key is encrypted, and a node cannot prompt for its password") from None
-    except (ValueError, UnsupportedAlgorithm):
+    except ValueError, UnsupportedAlgorithm:
         raise ValueError("the key is not a private key in PEM, or not a whole one") from None
     if first.public_key() != private.public_key():
         raise ValueError("the key is that of another certificate")
@@ -64,7 +64,7 @@ def issuer_expires_at_s(chain: bytes, roots: bytes) -> float:
     for issuer in [*others, *_load_certificates(roots)]:
         try:
             first.verify_directly_issued_by(issuer)
-        except (ValueError, TypeError, InvalidSignature):
+        except ValueError, TypeError, InvalidSignature:
             continue
         return issuer.not_valid_after_utc.timestamp()
     raise ValueError("the certificate was issued by another authority")

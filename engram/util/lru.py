@@ -5,13 +5,9 @@ cachetools takes almost twice as long for each call, and refuses a value that is
 
 from collections import Counter, OrderedDict
 from collections.abc import Callable, Hashable, Iterator
-from typing import Generic, TypeVar
-
-Key = TypeVar("Key", bound=Hashable)
-Value = TypeVar("Value")
 
 
-class LRU(Generic[Key, Value]):
+class LRU[Key: Hashable, Value]:
     """Values by key, up to `size_max` in all. Belongs to one thread."""
 
     def __init__(self, size_max: int) -> None:

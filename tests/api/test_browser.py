@@ -181,7 +181,7 @@ class Rebinding:
                 )
             else:
                 await self._pass_on(head, reader, writer)
-        except (asyncio.IncompleteReadError, ConnectionError):
+        except asyncio.IncompleteReadError, ConnectionError:
             return
         finally:
             writer.close()

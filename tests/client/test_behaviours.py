@@ -88,7 +88,7 @@ def matches_expected(actual: Any, expected: Any) -> bool:
     if expected in (None, "", []):
         return not actual  # a struct leaves out what is empty
     if isinstance(expected, list):
-        return len(actual) == len(expected) and all(map(matches_expected, actual, expected))
+        return len(actual) == len(expected) and all(map(matches_expected, actual, expected, strict=True))
     if isinstance(expected, dict):
         return all(matches_expected(actual.get(name), each) for name, each in expected.items())
     return bool(actual == expected)

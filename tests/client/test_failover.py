@@ -7,15 +7,12 @@ from collections import Counter
 from collections.abc import AsyncIterator, Awaitable
 from contextlib import asynccontextmanager
 from pathlib import Path
-from typing import TypeVar
 
 import pytest
 
 from engram_client import AsyncEngram
 from tests.cluster.cluster_process import FAST_ELECTIONS, Cluster
 from tests.cluster.waiting import pause, wait_until
-
-T = TypeVar("T")
 
 CLIENTS = 4
 THINK_S = 0.02
@@ -46,7 +43,7 @@ class Writer:
                 assert latest.id == written.id, "a read missed what its own client had written"
                 await pause(THINK_S)
 
-    async def _timed(self, call: Awaitable[T]) -> T:
+    async def _timed[T](self, call: Awaitable[T]) -> T:
         started_s = time.perf_counter()
         try:
             return await call

@@ -167,7 +167,7 @@ class PrometheusServer:
         (folder / "rules.yml").write_text(scale_rule_times(RULES.read_text()))
 
     @asynccontextmanager
-    async def running(self) -> AsyncIterator["PrometheusServer"]:
+    async def running(self) -> AsyncIterator[PrometheusServer]:
         """Run Prometheus for the duration of the context."""
         with (self._folder / "prometheus.log").open("wb") as log:
             process = await asyncio.create_subprocess_exec(

@@ -39,7 +39,7 @@ class Findings(NamedTuple):
     altered: list[str]
     """Messages whose text differs from what was sent, or that were never sent; items that were refused or deleted."""
 
-    def __add__(self, other: tuple[Any, ...]) -> "Findings":
+    def __add__(self, other: tuple[Any, ...]) -> Findings:
         assert isinstance(other, Findings)
         return Findings(*(mine + theirs for mine, theirs in zip(self, other, strict=True)))
 

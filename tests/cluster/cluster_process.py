@@ -150,7 +150,7 @@ class Cluster:
 
     @classmethod
     @asynccontextmanager
-    async def running(cls, folder: Path, plan: ClusterOptions) -> AsyncIterator["Cluster"]:
+    async def running(cls, folder: Path, plan: ClusterOptions) -> AsyncIterator[Cluster]:
         """Start and initialize a cluster; kill all nodes on exit."""
         async with AsyncExitStack() as opened:
             network: ProxyNetwork | None = None

@@ -297,7 +297,7 @@ def _count_logged_errors(nodes: Iterable[Node]) -> dict[str, int]:
             try:
                 record = msgspec.json.decode(line)
                 level, message = record["level"], record["message"]
-            except (msgspec.DecodeError, KeyError, TypeError):
+            except msgspec.DecodeError, KeyError, TypeError:
                 level, message = "info" if STARTUP_BANNER in line else "error", line
             if level in {"error", "critical"}:
                 complaints[message[:200]] += 1

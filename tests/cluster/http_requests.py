@@ -28,7 +28,7 @@ async def send_request(
     try:
         async with asyncio.timeout(timeout_s), HttpConnection.connect(port) as connection:
             return await connection.send(build_request(method, path, body, headers))
-    except (OSError, TimeoutError):
+    except OSError, TimeoutError:
         return None
 
 

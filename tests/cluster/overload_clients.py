@@ -159,7 +159,7 @@ class ChatClients:
         try:
             async with asyncio.timeout(timeout_s):
                 response = await connection.send(request)
-        except (TimeoutError, ConnectionError):
+        except TimeoutError, ConnectionError:
             connection.close()
             return None
         idle.append(connection)

@@ -83,10 +83,10 @@ class ProxyNetwork:
     def _create_accepting_endpoint(self, node_id: int, ingress_port: int, port: int) -> asyncio.Protocol:
         return _AcceptedEndpoint(partial(self._accept, node_id, ingress_port, port))
 
-    def _accept(self, node_id: int, ingress_port: int, port: int, end: "_Endpoint") -> None:
+    def _accept(self, node_id: int, ingress_port: int, port: int, end: _Endpoint) -> None:
         self._group.create_task(self._admit(node_id, ingress_port, port, end))
 
-    async def _admit(self, node_id: int, ingress_port: int, port: int, end: "_Endpoint") -> None:
+    async def _admit(self, node_id: int, ingress_port: int, port: int, end: _Endpoint) -> None:
         # In a thread: it reads files, and meanwhile the others talk on.
         dialler = await asyncio.to_thread(self._find_dialler, end.peer_port, ingress_port)
         if dialler is None or end.is_closed:  # it hung up while it was looked for
@@ -96,11 +96,11 @@ class ProxyNetwork:
         self._links.add(link)
         link.adjust()
 
-    def remove_link(self, link: "_Link") -> None:
+    def remove_link(self, link: _Link) -> None:
         """Stop tracking a closed link."""
         self._links.discard(link)
 
-    def connect(self, link: "_Link") -> None:
+    def connect(self, link: _Link) -> None:
         """Connect a link to its target node."""
         self._group.create_task(link.connect())
 

@@ -102,7 +102,7 @@ class Reader:
             with urllib.request.urlopen(request, timeout=5) as response:
                 response_body: bytes = response.read()
                 return response_body
-        except (urllib.error.URLError, OSError):
+        except urllib.error.URLError, OSError:
             return b""
 
     def wait_ready(self, port: int) -> None:

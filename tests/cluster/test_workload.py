@@ -43,7 +43,7 @@ async def fake_node(answering: Answering) -> AsyncIterator[int]:
                 length = head.partition("Content-Length: ")[2].partition("\r\n")[0]
                 await reader.readexactly(int(length))
                 writer.write(await answering(head.partition("\r\n")[0]))
-        except (asyncio.IncompleteReadError, ConnectionError):
+        except asyncio.IncompleteReadError, ConnectionError:
             pass
         finally:
             writer.close()

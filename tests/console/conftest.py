@@ -17,7 +17,7 @@ LOOK_MS = 30_000
 
 
 @pytest.fixture(scope="session")
-def browser() -> Iterator["Browser"]:
+def browser() -> Iterator[Browser]:
     """Launch the system's Chromium."""
     playing = pytest.importorskip(
         "playwright.sync_api", reason="NOT CHECKED: the console in a browser; `make console` does"
@@ -32,7 +32,7 @@ def browser() -> Iterator["Browser"]:
 
 
 @pytest.fixture
-def page(browser: "Browser", node: ServerProcess) -> Iterator["Page"]:
+def page(browser: Browser, node: ServerProcess) -> Iterator[Page]:
     """Yield a page that fails the test on script errors, dialogs, and requests to anything but the node.
 
     Each test module provides its own `node` fixture.
@@ -43,7 +43,7 @@ def page(browser: "Browser", node: ServerProcess) -> Iterator["Page"]:
     page.on("pageerror", lambda error: faults.append(str(error)))
     page.on("dialog", lambda dialog: faults.append(f"a dialog: {dialog.message}"))
 
-    def look(request: "Request") -> None:
+    def look(request: Request) -> None:
         if not request.url.startswith((node.url, "data:", f"blob:{node.url}")):
             faults.append(f"a request to {request.url}")
 

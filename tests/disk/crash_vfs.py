@@ -15,7 +15,7 @@ from contextlib import contextmanager, suppress
 from functools import partial
 from itertools import islice
 from pathlib import PosixPath, PurePath
-from typing import Any, Self, TypeVar
+from typing import Any, Self
 
 import aiosqlite
 import apsw
@@ -31,8 +31,6 @@ from engram.disk.inline_queries import InlineReader, InlineWriter
 from engram.errors import StorageError
 from engram.projections.primary import db_file
 from tests.disk.faulty_disk import Disk, DiskError, File
-
-Result = TypeVar("Result")
 
 _VFS_NAME = "crash"
 _CODES: dict[str, int] = {
@@ -149,7 +147,7 @@ def _build_apsw_error(code: int) -> apsw.Error:
     return error
 
 
-def _translate_disk_errors(operation: Callable[..., Result], *arguments: object) -> Result:
+def _translate_disk_errors[Result](operation: Callable[..., Result], *arguments: object) -> Result:
     try:
         return operation(*arguments)
     except DiskError as error:
@@ -261,7 +259,7 @@ class _Inline(aiosqlite.Connection):
         return self
         yield  # type: ignore[unreachable]  # never: it makes this a generator
 
-    async def _execute(self, fn: Callable[..., Result], *args: Any, **kwargs: Any) -> Result:
+    async def _execute[Result](self, fn: Callable[..., Result], *args: Any, **kwargs: Any) -> Result:
         return fn(*args, **kwargs)
 
     def stop(self) -> None:
@@ -475,13 +473,13 @@ def _as_storage() -> Iterator[None]:
         raise StorageError(f"the disk of this test: {error}") from error
 
 
-def _ignore_sqlite(unraisable: "sys.UnraisableHookArgs") -> None:
+def _ignore_sqlite(unraisable: sys.UnraisableHookArgs) -> None:
     """Ignore the errors of discarded statements, as sqlite3 does."""
     if not isinstance(unraisable.exc_value, apsw.Error):
         sys.__unraisablehook__(unraisable)
 
 
-def run_sync(work: Coroutine[Any, Any, Result]) -> Result:
+def run_sync[Result](work: Coroutine[Any, Any, Result]) -> Result:
     """Run a coroutine that never suspends, and return its result."""
     try:
         work.send(None)

@@ -48,7 +48,7 @@ class Written:
     """Every version of each written sector."""
     sizes: list[int] = field(default_factory=list)
 
-    def copied(self) -> "Written":
+    def copied(self) -> Written:
         """Return a copy, which later writes do not change."""
         return Written(
             self.cut_bytes, {sector: list(versions) for sector, versions in self.sectors.items()}, list(self.sizes)

@@ -315,7 +315,7 @@ def test_a_write_ahead_log_that_is_read_wrongly_is_noticed_and_left_as_it_is() -
             disk.flip_read = reads
             try:
                 log = opened()
-            except (CorruptionError, StorageError):
+            except CorruptionError, StorageError:
                 noticed += 1
                 disk.flip_read = None
                 log = opened()

@@ -117,5 +117,5 @@ def test_a_reranker_finds_more_with_as_little_noise_unless_it_is_declined(node: 
         noisy = [prompt for prompt, _ in LINES["nothing"] if recall_ids(reranking, prompt, strict=True)]
 
     assert declined == plain
-    assert sum(map(contains, reranked, answers)) > sum(map(contains, plain, answers))
+    assert sum(map(contains, reranked, answers, strict=True)) > sum(map(contains, plain, answers, strict=True))
     assert len(noisy) <= 10

@@ -137,7 +137,7 @@ class RequestGenerator:
 class Client:
     """A client that sends one request at a time, each with a timeout."""
 
-    def __init__(self, pool: "ClientPool", number: int, rng: random.Random) -> None:
+    def __init__(self, pool: ClientPool, number: int, rng: random.Random) -> None:
         self._pool = pool
         self._number = number
         self._rng = rng

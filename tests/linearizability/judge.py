@@ -1,13 +1,13 @@
 """Checks a whole history: each message and each core memory separately, and the lists and the log order as a whole."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Hashable, Mapping, Sequence
 from typing import NamedTuple
 
 from tests.linearizability import lists, wgl
 from tests.linearizability.history import Operation, Outcome
 from tests.linearizability.partition import split_facts, split_messages
 from tests.linearizability.specifications import FactsSpecification, MessageSpecification
-from tests.linearizability.wgl import Answer, Call, OperationSpan, Specification, State, Verdict
+from tests.linearizability.wgl import OperationSpan, Specification, Verdict
 
 EXAMPLES_MAX = 3
 """The most faults of one kind that are reported."""
@@ -58,7 +58,7 @@ def check_history(operations: Sequence[Operation], *, steps_max: int = wgl.STEPS
     )
 
 
-def _check_objects(
+def _check_objects[State: Hashable, Call: Hashable, Answer](
     kind: str,
     specification: Specification[State, Call, Answer],
     objects: Mapping[str, Sequence[OperationSpan[Call, Answer]]],

@@ -10,31 +10,25 @@ An operation with an unknown outcome has no return: it may have happened at any 
 from collections.abc import Hashable, Sequence
 from dataclasses import dataclass
 from enum import StrEnum
-from typing import Generic, NamedTuple, Protocol, TypeVar
-
-Call = TypeVar("Call", bound=Hashable)
-Answer = TypeVar("Answer")
-State = TypeVar("State", bound=Hashable)
-Call_contra = TypeVar("Call_contra", bound=Hashable, contravariant=True)
-Answer_co = TypeVar("Answer_co", covariant=True)
+from typing import NamedTuple, Protocol
 
 STEPS_MAX = 2_000_000
 """The step limit, which takes a few seconds to reach. A longer search ends as UNDECIDED."""
 
 
-class Specification(Protocol[State, Call_contra, Answer_co]):
+class Specification[State: Hashable, CallT: Hashable, AnswerT](Protocol):
     """The behavior of an object when calls are made one at a time. Every call is allowed in every state."""
 
     @property
     def initial(self) -> State:
         """The state before the first call."""
 
-    def apply(self, state: State, call: Call_contra) -> tuple[State, Answer_co]:
+    def apply(self, state: State, call: CallT) -> tuple[State, AnswerT]:
         """Apply `call` to `state`; return the new state and the call's result."""
 
 
 @dataclass(frozen=True, slots=True)
-class OperationSpan(Generic[Call, Answer]):
+class OperationSpan[Call: Hashable, Answer]:
     """One operation from its call to its return. All times come from the same clock."""
 
     called_ns: int
@@ -113,7 +107,7 @@ class _Node:
         self.relink()
 
 
-def check_linearizable(
+def check_linearizable[State: Hashable, Call: Hashable, Answer](
     specification: Specification[State, Call, Answer],
     spans: Sequence[OperationSpan[Call, Answer]],
     *,
@@ -123,7 +117,7 @@ def check_linearizable(
     return _Search(specification, spans).run(steps_max)
 
 
-class _Search(Generic[State, Call, Answer]):
+class _Search[State: Hashable, Call: Hashable, Answer]:
     def __init__(
         self, specification: Specification[State, Call, Answer], spans: Sequence[OperationSpan[Call, Answer]]
     ) -> None:
@@ -193,7 +187,7 @@ class _Search(Generic[State, Call, Answer]):
         return node
 
 
-def _build_event_list(spans: Sequence[OperationSpan[Call, Answer]]) -> _Node:
+def _build_event_list[Call: Hashable, Answer](spans: Sequence[OperationSpan[Call, Answer]]) -> _Node:
     """Build the event list and return its head. At equal times calls come first, so a possible overlap counts as one."""
     events: list[tuple[int, bool, int, _Node]] = []
     for position, span in enumerate(spans):
@@ -210,7 +204,7 @@ def _build_event_list(spans: Sequence[OperationSpan[Call, Answer]]) -> _Node:
     return head
 
 
-def _find_unknown_twins(spans: Sequence[OperationSpan[Call, Answer]]) -> list[int]:
+def _find_unknown_twins[Call: Hashable, Answer](spans: Sequence[OperationSpan[Call, Answer]]) -> list[int]:
     """Return, for each span of unknown outcome, the bit of the previous such span with an equal call; 0 in all other cases."""
     twins = [0] * len(spans)
     latest: dict[Call, int] = {}
@@ -222,7 +216,7 @@ def _find_unknown_twins(spans: Sequence[OperationSpan[Call, Answer]]) -> list[in
     return twins
 
 
-def format_report(
+def format_report[State: Hashable, Call: Hashable, Answer](
     specification: Specification[State, Call, Answer],
     spans: Sequence[OperationSpan[Call, Answer]],
     report: SearchReport,

@@ -133,7 +133,7 @@ class Mailbox(TransportAdapter):
         self.sent.append((node_id, ok))
         self._news.set()
 
-    async def until(self, holds: Callable[["Mailbox"], bool]) -> None:
+    async def until(self, holds: Callable[[Mailbox], bool]) -> None:
         """Wait until `holds` is true of this mailbox, checking again whenever it is notified."""
         async with asyncio.timeout(20):
             while not holds(self):
@@ -160,7 +160,7 @@ async def until(holds: Callable[[], bool], within_s: float = 20) -> None:
 
 def make_transport(
     node_id: int,
-    handler: "Mailbox | Node",
+    handler: Mailbox | Node,
     *,
     cluster_id: str = CLUSTER_ID,
     boot_epoch: int = 1,

@@ -214,7 +214,7 @@ def main(arguments: Sequence[str]) -> int:
 
 def _all_pass(
     mutants: Sequence[Mutant],
-    copies: "queue.SimpleQueue[ProjectCopy]",
+    copies: queue.SimpleQueue[ProjectCopy],
     threads: ThreadPoolExecutor,
     limit_s: float,
     console: Console,
@@ -235,7 +235,7 @@ def _all_pass(
 
 def _run_mutants(
     mutants: Sequence[Mutant],
-    copies: "queue.SimpleQueue[ProjectCopy]",
+    copies: queue.SimpleQueue[ProjectCopy],
     threads: ThreadPoolExecutor,
     limit_s: float,
     console: Console,
@@ -251,7 +251,7 @@ def _run_mutants(
     return _run_in_parallel(works, threads, console, "mutants", format_progress)
 
 
-def _with_a_copy(copies: "queue.SimpleQueue[ProjectCopy]", work: Callable[[ProjectCopy], Outcome]) -> Outcome:
+def _with_a_copy(copies: queue.SimpleQueue[ProjectCopy], work: Callable[[ProjectCopy], Outcome]) -> Outcome:
     copy = copies.get()
     try:
         return work(copy)

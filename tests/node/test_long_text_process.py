@@ -10,7 +10,7 @@ from engram.inference.tokens import TokenCounter
 from engram.node.long_text_process import ENTRY_POINT
 from engram.observability.metrics import Metrics
 from engram.processes.on_demand import OnDemandProcess
-from engram.processes.rpc_method import RequestT, ResponseT, RpcMethod
+from engram.processes.rpc_method import RpcMethod
 from engram.util.clock import SystemClock
 from engram.writes.ingest import SUBPROCESS_CHARACTERS_MIN, PreparedTexts, TextPreparer
 from tests.cluster.waiting import wait_until
@@ -23,7 +23,9 @@ class ObservedProcess(OnDemandProcess):
 
     has_answered = False
 
-    async def call(self, method: RpcMethod[RequestT, ResponseT], request: RequestT) -> ResponseT | None:
+    async def call[RequestT, ResponseT](
+        self, method: RpcMethod[RequestT, ResponseT], request: RequestT
+    ) -> ResponseT | None:
         response = await super().call(method, request)
         self.has_answered = response is not None
         return response

@@ -9,7 +9,7 @@ from collections.abc import AsyncIterator, Callable, Mapping
 from contextlib import AsyncExitStack, asynccontextmanager
 from pathlib import Path
 from time import perf_counter
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from tests.cluster.http_requests import get_json, send_request
 from tests.cluster.waiting import pause, wait_until
@@ -33,8 +33,6 @@ SETTLED_POLL_S = 0.7
 DELETE_ATTEMPTS = 50
 SNAPSHOT_THRESHOLD = 300
 """Low enough that most of the log precedes the latest snapshot, as on a long-running node."""
-
-T = TypeVar("T")
 
 
 class CommandResult(NamedTuple):
@@ -99,7 +97,7 @@ class DrillContext:
 
     @classmethod
     @asynccontextmanager
-    async def running(cls, folder: Path, seed: str, options: WorkloadOptions) -> AsyncIterator["DrillContext"]:
+    async def running(cls, folder: Path, seed: str, options: WorkloadOptions) -> AsyncIterator[DrillContext]:
         """Start both servers; kill them at the end."""
         context = cls(folder, seed, options)
         async with AsyncExitStack() as started:
@@ -223,7 +221,7 @@ def parse_projection_lags(metrics: str) -> dict[str, float]:
     return lag_by_projection
 
 
-async def run_in_thread(function: Callable[[], T]) -> T:
+async def run_in_thread[T](function: Callable[[], T]) -> T:
     """Run a blocking function in a thread, so that the clients keep running."""
     return await asyncio.to_thread(function)
 

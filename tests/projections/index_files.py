@@ -24,7 +24,7 @@ def dictionary_has_word(path: Path, word: str) -> bool:
     states = bytes(0xC1 + COMMON_BYTES.index(byte) for byte in reversed(middle))
     try:
         dictionaries = LanceFileReader(str(path)).read_all().to_table()["_token_fst_bytes"].to_pylist()
-    except (OSError, ValueError):
+    except OSError, ValueError:
         if path.exists():
             raise
         return False  # the node has just removed it

@@ -30,7 +30,7 @@ class FoldedState:
     entries: Sequence[LogEntry] = field(compare=False, repr=False)
     """The log that the store has folded."""
 
-    def only(self, table: str) -> "FoldedState":
+    def only(self, table: str) -> FoldedState:
         """Return the state as if all other tables were empty."""
         digests = {name: digest for name, digest in self.digests.items() if name == table}
         return FoldedState(digests, dict.fromkeys(self.rows, ()) | {table: self.rows[table]}, self.entries)

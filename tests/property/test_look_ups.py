@@ -89,7 +89,7 @@ def test_each_prompt_is_valid_and_a_replay_repeats_it(tmp_path: Path, api: str) 
             add_history(user := engram.user(f"user {seed}"))
             options = {"system": RULES, "max_tokens": BUDGETS[seed % len(BUDGETS)], "memory_tool": True}
             prompts = list(play(user.session(f"chat {seed}"), api, random, options))
-            extension_count += sum(map(is_extension, prompts, prompts[1:]))
+            extension_count += sum(map(is_extension, prompts, prompts[1:], strict=False))
             samples += [(f"chat {seed}", options, prompt) for prompt in random.sample(prompts, 10)]
 
     with replay(node, prompts[-1].context.index) as engram:

@@ -19,7 +19,7 @@ class RequestAttempt:
 
     __slots__ = ("client", "floor", "index", "number")
 
-    def __init__(self, client: "Client", number: int, floor: int) -> None:
+    def __init__(self, client: Client, number: int, floor: int) -> None:
         self.client = client
         self.number = number
         """The request's number, shared by all attempts at that request."""
@@ -27,7 +27,7 @@ class RequestAttempt:
         """The commit index when the attempt began. A read must not return an older state."""
         self.index = 0
 
-    def on_applied(self, node: "Node", entry: Entry, *, proposed_in: int) -> None:
+    def on_applied(self, node: Node, entry: Entry, *, proposed_in: int) -> None:
         """Handle the response to a command: the node has applied the entry at the index where the command was proposed."""
         client = self.client
         if entry.term != proposed_in:  # another leader's entry: nothing was written, and nothing will be
@@ -48,7 +48,7 @@ class RequestAttempt:
                 f"a read would see {index}, and {self.floor} was committed before it was asked for"
             )
 
-    def on_read_served(self, node: "Node") -> None:
+    def on_read_served(self, node: Node) -> None:
         """Handle the response to a read, and check that it is not stale."""
         if node.applied_index < self.floor:
             raise InvariantViolation(
@@ -70,7 +70,7 @@ class PendingRequests:
         """Register a command that waits for its entry to be applied."""
         self._writes_by_index.setdefault(index, []).append((term, attempt))
 
-    def on_applied(self, node: "Node", entry: Entry) -> None:
+    def on_applied(self, node: Node, entry: Entry) -> None:
         """Respond to the commands that wait for the index of `entry`."""
         if entry.index in self._writes_by_index:
             for term, attempt in self._writes_by_index.pop(entry.index):
@@ -88,7 +88,7 @@ class PendingRequests:
                 attempt.on_read_index(state.index)
                 self._confirmed_reads.append(attempt)
 
-    def serve_reads(self, node: "Node") -> None:
+    def serve_reads(self, node: Node) -> None:
         """Respond to the reads whose read index has been applied."""
         if not self._confirmed_reads:
             return
@@ -101,7 +101,7 @@ class PendingRequests:
 class Client:
     """Sends one request at a time."""
 
-    def __init__(self, world: "World") -> None:
+    def __init__(self, world: World) -> None:
         self.world = world
         self._number = 0
         self._data: bytes | None = None
@@ -176,7 +176,7 @@ class Client:
         elif not node.propose(self._data, attempt):
             self._redirect(node)
 
-    def _redirect(self, node: "Node") -> None:
+    def _redirect(self, node: Node) -> None:
         """Retry at the leader that `node` reports, or at a random node if it knows none."""
         world = self.world
         leader_id = node.raw.raft.leader_id if node.is_up else NO_NODE

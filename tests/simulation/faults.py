@@ -21,7 +21,7 @@ VOTERS_MIN = 2
 class Nemesis:
     """Injects faults. Each method named in a scenario's `fault_names` is one kind of fault, and needs no arguments."""
 
-    def __init__(self, world: "World") -> None:
+    def __init__(self, world: World) -> None:
         self._world = world
         self._rng = world.rng
         self._is_stopped = False
@@ -61,7 +61,7 @@ class Nemesis:
         ids = self._world.ids
         self._kill([self._world.nodes[node_id] for node_id in self._rng.sample(ids, 1 + self._rng.below(len(ids)))])
 
-    def _kill(self, nodes: Sequence["Node"]) -> None:
+    def _kill(self, nodes: Sequence[Node]) -> None:
         for node in nodes:
             node.crash()
             self._world.schedule(self._rng.below(6 * ELECTION_US), node.restart)
@@ -85,7 +85,7 @@ class Nemesis:
         leader.paused_until_us = world.now_us + pause_us
         world.schedule(pause_us, lambda _: self._run_if_up(leader, self._read_from))
 
-    def _read_from(self, node: "Node") -> None:
+    def _read_from(self, node: Node) -> None:
         """Send a read that is checked as any other. Its number is new, so the client does not take the response for its own."""
         world = self._world
         number = world.next_number()
@@ -194,7 +194,7 @@ class Nemesis:
     def lose_connection(self) -> None:
         self._break_connections(self._world.leader() or self._pick_node())
 
-    def _break_connections(self, node: "Node", *, only_cut: bool = False) -> None:
+    def _break_connections(self, node: Node, *, only_cut: bool = False) -> None:
         """Notify the other nodes, after a short random delay, that their connection to `node` is lost."""
         for other_id in self._world.ids:
             if other_id != node.id and (not only_cut or (node.id, other_id) in self._world.network.cut):
@@ -363,10 +363,10 @@ class Nemesis:
         for data in payloads:
             self._run_if_up(leader, lambda node, data=data: node.run_action(lambda raw: raw.propose(data)))  # type: ignore[misc]
 
-    def _pick_node(self) -> "Node":
+    def _pick_node(self) -> Node:
         return self._world.nodes[self._rng.pick(self._world.ids)]
 
-    def _run_if_up(self, node: "Node", action: "Callable[[Node], object]") -> None:
+    def _run_if_up(self, node: Node, action: Callable[[Node], object]) -> None:
         if node.is_up and node.paused_until_us <= self._world.now_us:
             action(node)
 

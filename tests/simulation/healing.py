@@ -15,7 +15,7 @@ ELECTIONS_MAX = 40
 """Election timeouts within which the cluster must be healthy; most runs need three or four."""
 
 
-def heal_and_check_recovery(world: "World") -> None:
+def heal_and_check_recovery(world: World) -> None:
     """Stop all faults, and check that the cluster recovers.
 
     Raises:
@@ -39,7 +39,7 @@ def heal_and_check_recovery(world: "World") -> None:
         _check_stores(world, world.model)
 
 
-def _wait_until_healthy(world: "World") -> None:
+def _wait_until_healthy(world: World) -> None:
     problem: str | None = "it was not asked"
     for _ in range(ELECTIONS_MAX):
         world.run_for(ELECTION_US)
@@ -51,7 +51,7 @@ def _wait_until_healthy(world: "World") -> None:
     raise InvariantViolation(f"after {ELECTIONS_MAX} election timeouts without any trouble {problem}")
 
 
-def _find_health_problem(world: "World") -> str | None:
+def _find_health_problem(world: World) -> str | None:
     """Return why the cluster is not healthy, or None if it is."""
     leader = world.leader()
     if leader is None:
@@ -68,7 +68,7 @@ def _find_health_problem(world: "World") -> str | None:
     return None
 
 
-def _is_caught_up(node: "Node", leader: "Node") -> bool:
+def _is_caught_up(node: Node, leader: Node) -> bool:
     if not node.is_up or node.raw.raft.leader_id != leader.id:
         return False
     last_index = leader.raw.raft.log.last_index
@@ -80,7 +80,7 @@ def _is_caught_up(node: "Node", leader: "Node") -> bool:
     )
 
 
-def _check_idle_traffic(world: "World") -> None:
+def _check_idle_traffic(world: World) -> None:
     """Check that an idle cluster sends only heartbeats."""
     leader = world.leader()
     assert leader is not None
@@ -98,7 +98,7 @@ def _check_idle_traffic(world: "World") -> None:
         raise InvariantViolation(f"{sent} messages in one election timeout of a cluster at rest; heartbeats are {most}")
 
 
-def _drain_messages(world: "World") -> None:
+def _drain_messages(world: World) -> None:
     """Wait until the messages now in flight have arrived.
 
     A socket may hold messages until the original end of a pause that was cut short, and each of them causes a response.
@@ -115,7 +115,7 @@ def _drain_messages(world: "World") -> None:
     raise InvariantViolation(f"messages are under way for {ELECTIONS_MAX} election timeouts")
 
 
-def _check_stores(world: "World", model: ProjectionModel) -> None:
+def _check_stores(world: World, model: ProjectionModel) -> None:
     leader = world.leader()
     assert leader is not None
     nodes = [world.nodes[node_id] for node_id in leader.raw.raft.tracker.member_ids()]

@@ -33,7 +33,7 @@ class InvariantViolation(Exception):  # noqa: N818 - the usual term
 class InvariantChecker:
     """Tracks what the nodes have promised, and raises `InvariantViolation` when a promise is broken."""
 
-    def __init__(self, world: "World", model: "ReferenceModel") -> None:
+    def __init__(self, world: World, model: ReferenceModel) -> None:
         self.committed: list[Entry] = []
         """All entries that any node has committed: entry n is at position n - 1."""
         self._world = world
@@ -59,7 +59,7 @@ class InvariantChecker:
         """The index of the entry that established `members`."""
         return self._config_indexes[-1]
 
-    def on_ready(self, node: "Node", ready: Ready) -> None:
+    def on_ready(self, node: Node, ready: Ready) -> None:
         """Check a node's `Ready` before the node acts on it."""
         if ready.soft_state is not None and ready.soft_state.role is Role.LEADER:
             self._check_elected(node)
@@ -78,7 +78,7 @@ class InvariantChecker:
             self._first_seen[entry.index << _TERM_BITS | entry.term] = (entry, 0)
             self._commit(entry, in_term=entry.term)
 
-    def _check_appended(self, node: "Node", entries: Sequence[Entry]) -> None:
+    def _check_appended(self, node: Node, entries: Sequence[Entry]) -> None:
         """Check entries appended to a node's log: consecutive indexes, non-decreasing terms, and Log Matching."""
         index = entries[0].index
         term = node.raw.raft.log.term(index - 1)
@@ -122,7 +122,7 @@ class InvariantChecker:
 
     # The life of a process.
 
-    def on_boot(self, node: "Node") -> None:
+    def on_boot(self, node: Node) -> None:
         """Check that a starting node has lost no entry that it applied, and therefore none that it promised."""
         disk, raft = node.disk, node.raw.raft
         term = 0
@@ -159,7 +159,7 @@ class InvariantChecker:
 
     # Promises.
 
-    def on_send(self, node: "Node", message: Message) -> None:
+    def on_send(self, node: Node, message: Message) -> None:
         """Check that everything an outgoing message promises is already on disk."""
         kind = message.type
         if kind is MessageType.APPEND_RESPONSE:
@@ -171,7 +171,7 @@ class InvariantChecker:
         elif kind in _FROM_LEADER and self._leaders.get(message.term) != node.id:
             raise InvariantViolation(f"node {node.id} sends {kind.name} in term {message.term}, which it does not lead")
 
-    def _check_append_response(self, node: "Node", message: Message) -> None:
+    def _check_append_response(self, node: Node, message: Message) -> None:
         disk = node.disk
         if disk.state.term < message.term:
             raise InvariantViolation(f"node {node.id} answers in term {message.term}, and {disk.state.term} is on disk")
@@ -192,7 +192,7 @@ class InvariantChecker:
                     f"node {node.id} acknowledges {message.index}/{term}, and has another entry on disk"
                 )
 
-    def _check_vote(self, node: "Node", message: Message) -> None:
+    def _check_vote(self, node: Node, message: Message) -> None:
         state = node.disk.state
         if state.term < message.term or (state.term == message.term and state.vote != message.to):
             raise InvariantViolation(
@@ -206,7 +206,7 @@ class InvariantChecker:
             )
         self._votes[message.term, node.id] = message.to, state.store_id
 
-    def _has_joined(self, node: "Node", candidate_id: int) -> bool:
+    def _has_joined(self, node: Node, candidate_id: int) -> bool:
         """Return whether the candidate knows the node's current disk: it was removed and added again, so it counts as a new node.
 
         A node that lost its disk and was not added again must not vote.
@@ -216,7 +216,7 @@ class InvariantChecker:
 
     # What is committed.
 
-    def _check_commit_index(self, node: "Node") -> None:
+    def _check_commit_index(self, node: Node) -> None:
         """Check a changed commit index: a leader's needs a quorum of disks, and any other node's must not exceed the leaders'."""
         raft = node.raw.raft
         log = raft.log
@@ -256,7 +256,7 @@ class InvariantChecker:
         self._committed_in[in_term] = entry.index
         self._model.on_committed(entry)
 
-    def on_apply(self, node: "Node", entry: Entry) -> None:
+    def on_apply(self, node: Node, entry: Entry) -> None:
         """Check that the entry a node applies is the next one, is durable, and is the same on every node."""
         index = entry.index
         if index != node.applied_index + 1:
@@ -268,15 +268,15 @@ class InvariantChecker:
             self._compare_entries(node.id, expected, entry)
         node.applied_ever = max(node.applied_ever, index)
 
-    def on_skipped_by_snapshot(self, node: "Node", entry: Entry) -> None:
+    def on_skipped_by_snapshot(self, node: Node, entry: Entry) -> None:
         """Check an entry that is skipped because a snapshot covers it."""
         self._compare_entries(node.id, self._get_committed(entry.index, f"node {node.id} skips"), entry)
 
-    def on_snapshot_installed(self, node: "Node") -> None:
+    def on_snapshot_installed(self, node: Node) -> None:
         """Record that a node has applied everything up to its new snapshot."""
         node.applied_ever = max(node.applied_ever, node.applied_index)
 
-    def on_members_changed(self, node: "Node", index: int, members: ConfState) -> None:
+    def on_members_changed(self, node: Node, index: int, members: ConfState) -> None:
         """Check that an entry results in the same membership on every node."""
         if index > self._config_indexes[-1]:
             self._config_indexes.append(index)
@@ -289,7 +289,7 @@ class InvariantChecker:
 
     # One node, after each of its steps.
 
-    def check_node(self, node: "Node") -> None:  # noqa: C901 - a call a claim would take too long
+    def check_node(self, node: Node) -> None:  # noqa: C901 - a call a claim would take too long
         """Check a node's state between two steps."""
         raft = node.raw.raft
         log = raft.log
@@ -322,7 +322,7 @@ class InvariantChecker:
         elif raft.leader_id == raft.id or raft.transferee != NO_NODE:
             raise InvariantViolation(f"node {node.id}: follows itself, or hands over without leading")
 
-    def _check_term(self, node: "Node", raft: Raft) -> None:
+    def _check_term(self, node: Node, raft: Raft) -> None:
         if raft.term < node.term_seen:
             raise InvariantViolation(f"node {node.id}: the term fell from {node.term_seen} to {raft.term}")
         if raft.term == node.term_seen and node.vote_seen != NO_NODE:
@@ -331,7 +331,7 @@ class InvariantChecker:
             )
         node.term_seen, node.vote_seen = raft.term, raft.vote
 
-    def _check_leader(self, node: "Node", raft: Raft, last: int) -> None:  # noqa: C901 - as above
+    def _check_leader(self, node: Node, raft: Raft, last: int) -> None:  # noqa: C901 - as above
         log = raft.log
         if node.led_term != raft.term:
             raise InvariantViolation(f"node {raft.id} leads in term {raft.term} unseen")
@@ -358,7 +358,7 @@ class InvariantChecker:
         if own > node.elected_at and own > len(node.disk.rows):
             raise InvariantViolation(f"leader {raft.id} counts itself for {own}, and has {len(node.disk.rows)} on disk")
 
-    def _check_elected(self, node: "Node") -> None:
+    def _check_elected(self, node: Node) -> None:
         """Check that a new leader is the only one in its term and has all entries committed earlier (Leader Completeness)."""
         raft = node.raw.raft
         term = raft.term

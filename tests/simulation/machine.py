@@ -20,7 +20,7 @@ KEYS = 4
 class ReferenceModel(Protocol):
     """The expected result of the committed log."""
 
-    def build_command(self, number: int, rng: "SeededRandom") -> bytes:
+    def build_command(self, number: int, rng: SeededRandom) -> bytes:
         """Return the payload of a new command with the unique id `number`."""
 
     def on_committed(self, entry: Entry) -> None:
@@ -39,10 +39,10 @@ class ReferenceModel(Protocol):
 class NodeStateMachine(Protocol):
     """The state that one node derives from the log. It outlives the process."""
 
-    def on_applied(self, node: "Node") -> None:
+    def on_applied(self, node: Node) -> None:
         """Process the entries that the node has applied since the last call."""
 
-    def on_restart(self, node: "Node") -> None:
+    def on_restart(self, node: Node) -> None:
         """Resume after a crash."""
 
     def on_wipe(self) -> None:
@@ -65,7 +65,7 @@ class CountingModel:
         self._indexes_by_key: dict[int, list[int]] = {}
         self._erased: set[int] = set()
 
-    def build_command(self, number: int, rng: "SeededRandom") -> bytes:
+    def build_command(self, number: int, rng: SeededRandom) -> bytes:
         kind = b"d" if rng.chance(0.08) else b"w"
         return b"%b %d %d %b" % (kind, number, rng.below(KEYS), b"x" * rng.pick((0, 0, 20, 150)))
 
@@ -100,14 +100,14 @@ class ErasingStateMachine:
         self._begun = self._done = 0
         """How many deletions have been started, and how many are durably complete."""
 
-    def on_applied(self, node: "Node") -> None:
+    def on_applied(self, node: Node) -> None:
         deletions = self._model.deletions
         while self._begun < len(deletions) and deletions[self._begun].log_index <= node.applied_index:
             erased = deletions[self._begun].erased
             self._begun += 1
             node.rewrite(dict.fromkeys(erased, b""), self._on_erased)
 
-    def on_restart(self, node: "Node") -> None:
+    def on_restart(self, node: Node) -> None:
         self._begun = self._done
         self.on_applied(node)
 

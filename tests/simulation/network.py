@@ -63,7 +63,7 @@ class SnapshotTransfer:
 class Network:
     """The one-way links between the nodes."""
 
-    def __init__(self, world: "World") -> None:
+    def __init__(self, world: World) -> None:
         self._world = world
         self.cut: set[tuple[int, int]] = set()
         """The (from, to) pairs of the links that drop every message."""
@@ -76,7 +76,7 @@ class Network:
         self._queued: dict[int, deque[SnapshotTransfer]] = {}
         self._receiving: dict[int, SnapshotTransfer] = {}
 
-    def send(self, sender: "Node", message: Message) -> None:
+    def send(self, sender: Node, message: Message) -> None:
         """Send `message`, subject to the scenario's faults."""
         world = self._world
         self.sent[sender.id] += 1
@@ -150,7 +150,7 @@ class Network:
             return
         node.receive(message)
 
-    def _passes_handshake(self, node: "Node", envelope: Envelope) -> bool:
+    def _passes_handshake(self, node: Node, envelope: Envelope) -> bool:
         """Return whether each end has the disk that the other expects, which the product's handshake ensures."""
         if envelope.to_store not in {"", node.disk.state.store_id}:
             return False
@@ -166,12 +166,12 @@ class Network:
         return True
 
     @staticmethod
-    def _member_index(node: "Node") -> int:
+    def _member_index(node: Node) -> int:
         member = node.membership.address_book.get(node.id)
         return node.applied_index if member is not None and member.store_id == node.disk.state.store_id else 0
 
     @staticmethod
-    def _expected_store_id(node: "Node", other_id: int) -> str:
+    def _expected_store_id(node: Node, other_id: int) -> str:
         newer = node.newer_disks.get(other_id)
         if newer is not None and newer.log_index > node.applied_index:
             return newer.store_id

@@ -45,7 +45,7 @@ Write = Callable[[Step], None]
 class Node:
     """The node with one id. Its disk persists across crashes and restarts of its process."""
 
-    def __init__(self, node_id: int, disk: SimulatedDisk, world: "World") -> None:
+    def __init__(self, node_id: int, disk: SimulatedDisk, world: World) -> None:
         self.id = node_id
         self.disk = disk
         self.machine: NodeStateMachine | None = None
@@ -70,7 +70,7 @@ class Node:
         self._must_sync = False
         self._base_due = False
         self._write_started_us: int | None = None
-        self._writing: Generator[Write, None, None] | None = None
+        self._writing: Generator[Write] | None = None
         self._released: list[Message] = []
         self._applies: deque[Message] = deque()
         self.newer_disks: dict[int, NewerDisk] = {}
@@ -179,7 +179,7 @@ class Node:
         self.settle()
         return is_taken
 
-    def propose(self, data: bytes, attempt: "RequestAttempt") -> bool:
+    def propose(self, data: bytes, attempt: RequestAttempt) -> bool:
         """Append `data` if this node leads, and notify `attempt` when it is applied; return False if nothing is appended."""
         if self.is_hung:
             return False
@@ -192,7 +192,7 @@ class Node:
         self.settle()
         return True
 
-    def read(self, context: bytes, attempt: "RequestAttempt") -> None:
+    def read(self, context: bytes, attempt: RequestAttempt) -> None:
         """Request a read index, and notify `attempt` once that index is applied."""
         self._pending.add_read(context, attempt)
         self.raw.read_index(context)
@@ -304,7 +304,7 @@ class Node:
         self._write_started_us = self._writing = None
         self.settle()
 
-    def _write(self, batch: Sequence[Message], hard_state: HardState) -> Generator[Write, None, None]:
+    def _write(self, batch: Sequence[Message], hard_state: HardState) -> Generator[Write]:
         disk = self.disk
         first = 0
         for position, message in enumerate(batch):

@@ -2,9 +2,6 @@
 
 import random
 from collections.abc import Sequence
-from typing import TypeVar
-
-T = TypeVar("T")
 
 
 class SeededRandom:
@@ -28,11 +25,11 @@ class SeededRandom:
         """Return True with the given probability."""
         return self.random() < probability
 
-    def pick(self, choices: Sequence[T]) -> T:
+    def pick[T](self, choices: Sequence[T]) -> T:
         """Return one of `choices`."""
         return choices[int(self.random() * len(choices))]
 
-    def sample(self, choices: Sequence[T], count: int) -> list[T]:
+    def sample[T](self, choices: Sequence[T], count: int) -> list[T]:
         """Return `count` distinct items of `choices`, or all of them if there are fewer."""
         left = list(choices)
         return [left.pop(int(self.random() * len(left))) for _ in range(min(count, len(left)))]

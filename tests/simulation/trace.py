@@ -17,7 +17,7 @@ class Trace:
         self.lines: deque[str] = deque(maxlen=lines_max)
         self._digest = hashlib.sha256()
 
-    def record(self, world: "World", handler: "Handler", argument: Any) -> None:
+    def record(self, world: World, handler: Handler, argument: Any) -> None:
         """Record a completed step."""
         line = f"{world.now_us / 1000:10.1f} ms  {_format_handler(handler)} {_format_argument(argument)}".rstrip()
         self.lines.append(line)
@@ -34,7 +34,7 @@ class Trace:
         return self._digest.hexdigest()
 
 
-def _format_handler(handler: "Handler") -> str:
+def _format_handler(handler: Handler) -> str:
     owner = getattr(handler, "__self__", None)
     name = handler.__qualname__.rpartition(".<locals>")[0] or handler.__qualname__
     number = getattr(owner, "node_id", None) or getattr(owner, "id", None)

@@ -116,7 +116,7 @@ def get_problem_code(response: HttpResponse) -> str:
     try:
         problem: dict[str, Any] = msgspec.json.decode(response.body)
         return str(problem["code"])
-    except (msgspec.DecodeError, KeyError, TypeError):
+    except msgspec.DecodeError, KeyError, TypeError:
         return str(response.status)
 
 

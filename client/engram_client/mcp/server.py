@@ -223,7 +223,7 @@ def _add_tools(server: MCPServer, tools: _ToolHandlers, prefix: str) -> None:
     reads = ToolAnnotations(read_only_hint=True, open_world_hint=False)
     replaces = ToolAnnotations(destructive_hint=True, open_world_hint=False)
     erases = ToolAnnotations(destructive_hint=True, idempotent_hint=True, open_world_hint=False)
-    for tool, description, hints in (
+    entries: tuple[tuple[Callable[..., Awaitable[str]], str, ToolAnnotations], ...] = (
         (tools.load_context, LOAD_CONTEXT_DESCRIPTION, reads),
         (tools.recall, RECALL_DESCRIPTION, reads),
         (tools.remember, REMEMBER_DESCRIPTION, replaces),
@@ -231,7 +231,8 @@ def _add_tools(server: MCPServer, tools: _ToolHandlers, prefix: str) -> None:
         (tools.know, KNOW_DESCRIPTION, ToolAnnotations(destructive_hint=False, open_world_hint=False)),
         (tools.forget, FORGET_DESCRIPTION, erases),
         (tools.find_mentions, FIND_MENTIONS_DESCRIPTION, reads),
-    ):
+    )
+    for tool, description, hints in entries:
         server.add_tool(
             _with_error_conversion(tool, lambda error: ToolError(str(error))),
             name=prefix + tool.__name__,

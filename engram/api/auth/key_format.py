@@ -51,7 +51,7 @@ class TokenSigner(NamedTuple):
     """The private key that signs tokens, with its key id."""
 
     key_id: str
-    private_key: "Ed25519PrivateKey"
+    private_key: Ed25519PrivateKey
 
     @property
     def public_key(self) -> bytes:
@@ -80,14 +80,14 @@ def derive_operator_signer(digest: bytes) -> TokenSigner:
     return TokenSigner(OPERATOR_KEY_ID, _load_private_key(seed))
 
 
-def load_public_key(public_key: bytes) -> "Ed25519PublicKey":
+def load_public_key(public_key: bytes) -> Ed25519PublicKey:
     """Return the verifier for signatures of a key, given its public key as raw bytes."""
     from cryptography.hazmat.primitives.asymmetric import ed25519  # noqa: PLC0415 - a node without keys never needs it
 
     return ed25519.Ed25519PublicKey.from_public_bytes(public_key)
 
 
-def _load_private_key(seed: bytes) -> "Ed25519PrivateKey":
+def _load_private_key(seed: bytes) -> Ed25519PrivateKey:
     from cryptography.hazmat.primitives.asymmetric import ed25519  # noqa: PLC0415 - likewise
 
     return ed25519.Ed25519PrivateKey.from_private_bytes(seed)

@@ -243,7 +243,7 @@ def _verify_signature(text: str, key: PublishedKey) -> bytes:
 
     try:
         claims: bytes = load_jws(checks_key_length=True).decode(text, key.public_key, algorithms=key.algorithms)
-    except (jwt.PyJWTError, RecursionError):
+    except jwt.PyJWTError, RecursionError:
         raise UnauthenticatedError("the token is not signed with the key that it names") from None
     return claims
 
@@ -259,7 +259,7 @@ def _parse_jwk(jwk: Mapping[str, Any]) -> PublishedKey | None:
         public_jwk["alg"] = "EdDSA"  # the older name, and the one that the library has
     try:
         key = jwt.PyJWK(public_jwk)
-    except (jwt.PyJWTError, LookupError, TypeError, ValueError):  # an invalid key does not affect the others
+    except jwt.PyJWTError, LookupError, TypeError, ValueError:  # an invalid key does not affect the others
         return None
     if key.algorithm_name not in ALGORITHMS:
         return None

@@ -196,6 +196,6 @@ def parse_host_and_port(url: str) -> tuple[str, int] | None:
     try:
         parts = urlsplit(url)
         port = parts.port or _DEFAULT_PORTS[parts.scheme]
-    except (ValueError, KeyError):
+    except ValueError, KeyError:
         return None
     return (parts.hostname, port) if parts.hostname and _UNAMBIGUOUS_URL_PATTERN.fullmatch(url) else None

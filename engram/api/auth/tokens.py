@@ -59,7 +59,7 @@ class VerifiedToken(NamedTuple):
 
 
 @cache
-def load_jws(*, checks_key_length: bool = False) -> "jwt.PyJWS":
+def load_jws(*, checks_key_length: bool = False) -> jwt.PyJWS:
     """Return a signer and verifier of JWTs that knows Ed25519 by both names. The first call imports its libraries, in some 70 ms."""
     import jwt  # noqa: PLC0415 - a node that gets no token never needs it
 
@@ -86,7 +86,7 @@ def token_key_id(text: str) -> str | None:
 
     try:
         return str(load_jws().get_unverified_header(text).get("kid", ""))
-    except (jwt.PyJWTError, RecursionError):
+    except jwt.PyJWTError, RecursionError:
         return None
 
 
@@ -133,7 +133,7 @@ def _decode_token(text: str, public_key: bytes) -> TokenClaims:
         )
     except msgspec.MsgspecError as error:
         raise UnauthenticatedError(f"the claims of the token are invalid: {error}") from None
-    except (jwt.PyJWTError, RecursionError):
+    except jwt.PyJWTError, RecursionError:
         raise UnauthenticatedError("the token is not signed with the key that it names") from None
 
 

@@ -105,7 +105,7 @@ async def _wait_unless_stale(context: QueryContext[DumpQuery]) -> None:
         context.read_index = context.applied_index
 
 
-async def _fetch_read_index(cluster: "Cluster", applied_index: int) -> int:
+async def _fetch_read_index(cluster: Cluster, applied_index: int) -> int:
     try:
         return await cluster.read_index()
     except (NoLeaderError, NotReadyError) as error:

@@ -114,7 +114,7 @@ async def take_snapshot(context: RequestContext) -> Reply:
     return json_reply(SnapshotTaken(base_index=await _require_cluster(context).take_snapshot()))
 
 
-def _require_cluster(context: RequestContext) -> "Cluster":
+def _require_cluster(context: RequestContext) -> Cluster:
     cluster = context.node.cluster
     if cluster is None:
         raise NotClusteredError("the node runs standalone; NODE_ID and RAFT_ADDR make it part of a cluster")
@@ -129,7 +129,7 @@ def _check_no_duplicates(field: str, node_ids: Collection[int]) -> None:
         seen.add(node_id)
 
 
-def _check_members(cluster: "Cluster", node_ids: Collection[int]) -> None:
+def _check_members(cluster: Cluster, node_ids: Collection[int]) -> None:
     member_ids = [member.node_id for member in cluster.status().members]
     for node_id in node_ids:
         if node_id not in member_ids:
@@ -157,7 +157,7 @@ def _digests_match(own: StateDigest, other: StateDigest | None) -> bool | None:
     return None if other is None or not own.log_index or own.log_index != other.log_index else own == other
 
 
-def _cluster_status_reply(context: RequestContext, cluster: "Cluster") -> Reply:
+def _cluster_status_reply(context: RequestContext, cluster: Cluster) -> Reply:
     status, digests = cluster.status(), context.node.digests()
     own_digest = to_state_digest(digests)
     digests_by_node = {**status.state_digests, status.node_id: own_digest}

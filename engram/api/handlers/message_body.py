@@ -134,7 +134,7 @@ def _check_total_size(drafts: Sequence[MessageDraft], body_bytes: int) -> None:
 def _parse_body(data: bytes, new_id: IdGenerator) -> MessageBody:
     try:
         body = _plain_decoder.decode(data)
-    except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
+    except msgspec.DecodeError, UnicodeDecodeError, RecursionError:
         return _parse_chat_body(data, new_id)
     if body.messages is not UNSET:
         if body.role is not UNSET or body.content is not UNSET:

@@ -1,7 +1,7 @@
 """Parses the filter of a message search into a condition, and enforces its limits."""
 
 from collections.abc import Iterator, Mapping, Sequence
-from typing import Final, TypeVar, get_args
+from typing import Final, get_args
 
 from engram.api.http.times import parse_time
 from engram.api.http.validation_errors import quote_json, quote_text
@@ -14,7 +14,6 @@ from engram.recall.ranking.filters import METADATA_PREFIX, AllOf, AnyOf, Compari
 DEPTH_MAX: Final = 8
 """Of `and`, `or` and `not` inside one another."""
 
-Value = TypeVar("Value")
 
 _TIME_FIELD_OPERATORS: Final[Mapping[str, Operator]] = {"after": "gt", "before": "lt", "since": "gte", "until": "lt"}
 _ORDER_OPERATORS: Final[Sequence[Operator]] = ("gt", "gte", "lt", "lte")
@@ -92,7 +91,7 @@ def _parse_shorthand_fields(message_filter: Filter, location: str) -> Iterator[C
         yield Comparison(METADATA_PREFIX + key, "eq", [value])
 
 
-def _iterate_operands(
+def _iterate_operands[Value](
     operands: Mapping[str, Value] | None, location: str, keyword: str
 ) -> Iterator[tuple[str, Value, str]]:
     """Yield each field with its operand and its location in the filter."""

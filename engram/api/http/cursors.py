@@ -10,7 +10,7 @@ import struct
 from base64 import urlsafe_b64decode, urlsafe_b64encode
 from collections.abc import Awaitable, Callable, Sequence
 from hashlib import blake2s
-from typing import Final, TypeVar
+from typing import Final
 
 import msgspec
 
@@ -26,7 +26,6 @@ ROWS_PER_READ: Final = 32
 _ENVELOPE_BYTES: Final = 1024
 """Upper limit for the size of a page without its items."""
 
-Row = TypeVar("Row")
 
 _POSITION = struct.Struct(">q")
 _DIGEST_BYTES = 10
@@ -48,7 +47,7 @@ def decode_cursor(cursor: str, list_key: Sequence[object]) -> int:
     """
     try:
         data = urlsafe_b64decode(cursor.encode("ascii"))
-    except (binascii.Error, ValueError):
+    except binascii.Error, ValueError:
         data = b""
     packed = data[: _POSITION.size]
     if (
@@ -91,7 +90,7 @@ def page_reply(items: Sequence[object], page: Callable[[int], object]) -> Reply:
     return json_reply(page(max(1, count)))
 
 
-async def read_page_rows(
+async def read_page_rows[Row](
     read: Callable[[int | None, int], Awaitable[Sequence[Row]]],
     after: int | None,
     limit: int,

@@ -1,15 +1,12 @@
 """Paths: strict percent-decoding, and the tree that finds a route."""
 
 import re
-from typing import Generic, TypeVar
 from urllib.parse import quote, unquote_to_bytes
 
 from engram.api.http.errors import MalformedRequestError, MethodNotAllowedError, UnknownPathError
 
 _BAD_ESCAPE_PATTERN = re.compile(r"%(?![0-9A-Fa-f]{2})")
 _ABSOLUTE_URL_PATTERN = re.compile(r"^https?://([^/?#]*)", re.IGNORECASE)
-
-PathRoute = TypeVar("PathRoute")
 
 
 def decode_percent(where: str, text: str) -> str:
@@ -53,7 +50,7 @@ def target_authority(target: str) -> str:
     return "" if match is None else match[1]
 
 
-class PathNode(Generic[PathRoute]):
+class PathNode[PathRoute]:
     """A node in the tree of path segments. A path can end here if it has `methods`."""
 
     __slots__ = ("fixed_children", "methods", "placeholder", "template")
@@ -78,7 +75,7 @@ class PathNode(Generic[PathRoute]):
         return route
 
 
-class Router(Generic[PathRoute]):
+class Router[PathRoute]:
     """The routes as a tree of path segments.
 
     A fixed segment wins over a placeholder, if the rest of the path and the method fit below it: `POST /files/search` searches, and
@@ -124,7 +121,7 @@ class Router(Generic[PathRoute]):
         return node, [decode_percent("the path", value) for value in values]
 
 
-def _match_segments(
+def _match_segments[PathRoute](
     node: PathNode[PathRoute], method: str | None, segments: list[str]
 ) -> tuple[PathNode[PathRoute], list[str]] | None:
     """Return the branch at the end of `segments` that has `method`, or any if that is None, and the values of its placeholders."""

@@ -29,7 +29,7 @@ def parse_time(field: str, text: str) -> int:
     try:
         moment = datetime.fromisoformat(seconds + ("+00:00" if offset in {"Z", "z"} else offset))
         since_epoch_ms = (moment - EPOCH) // _MILLISECOND
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         raise InvalidError(f"{field} is {text!r}; there is no such time") from None
     return since_epoch_ms + int(((fraction or ".0")[1:] + "00")[:3])
 

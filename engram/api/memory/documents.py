@@ -35,7 +35,7 @@ NAMESPACE_STEPS: Final = 10
 NAMESPACE_PAGE_ROWS: Final = 256
 """Namespaces that a list reads at a time."""
 
-Labels = Sequence[str]
+type Labels = Sequence[str]
 
 
 class DocumentPut(NamedTuple):

@@ -34,7 +34,7 @@ BATCH_ITEMS: Final = 64
 SESSIONS_IN_FLIGHT_MAX: Final = 8
 
 Fate = Literal["erased", "already_gone", "changed", "kept"]
-_Row = MessageRow | FactRow | RecordRow | SummaryRow
+type _Row = MessageRow | FactRow | RecordRow | SummaryRow
 
 
 class MentionScope(NamedTuple):

@@ -24,7 +24,7 @@ from engram.writes.recorder import Receipt, attribute_to_key
 WRITE_ATTEMPTS_MAX: Final = 5
 """Attempts of a write whose session other requests create and delete at the same time."""
 
-EventBuilder = Callable[[int], Sequence[Event]]
+type EventBuilder = Callable[[int], Sequence[Event]]
 """Returns the events of a write for the time that they get."""
 
 

@@ -104,16 +104,15 @@ class DocumentFilter(Struct, kw_only=True, forbid_unknown_fields=True):
     """
 
     all_of: (
-        Annotated[list["DocumentFilter"], Meta(max_length=CONDITIONS_MAX, description="all of these filters hold")]
-        | None
+        Annotated[list[DocumentFilter], Meta(max_length=CONDITIONS_MAX, description="all of these filters hold")] | None
     ) = field(name="and", default=None)
     any_of: (
         Annotated[
-            list["DocumentFilter"], Meta(max_length=CONDITIONS_MAX, description="at least one of these filters holds")
+            list[DocumentFilter], Meta(max_length=CONDITIONS_MAX, description="at least one of these filters holds")
         ]
         | None
     ) = field(name="or", default=None)
-    none_of: Annotated["DocumentFilter | None", Meta(description="this filter does not hold")] = field(
+    none_of: Annotated[DocumentFilter | None, Meta(description="this filter does not hold")] = field(
         name="not", default=None
     )
     eq: Annotated[dict[str, Any] | None, Meta(description="each path has the given value")] = None

@@ -113,7 +113,7 @@ class Filter(Struct, kw_only=True, forbid_unknown_fields=True):
     any_of: Annotated[NestedFilters | None, Meta(description="at least one of these filters holds")] = field(
         name="or", default=None
     )
-    none_of: Annotated["Filter | None", Meta(description="this filter does not hold")] = field(name="not", default=None)
+    none_of: Annotated[Filter | None, Meta(description="this filter does not hold")] = field(name="not", default=None)
     eq: Annotated[EqualityOperands, Meta(description="each field equals the given value, and has its type")] | None = (
         None
     )

@@ -197,7 +197,7 @@ def _has_file(names: Sequence[str], matches: Callable[[InputFile, ByteLimit], bo
     paths = [name for name in names if name != STDIO_NAME and (Path(name).is_file() or Path(name).is_dir())]
     try:
         return any(matches(file, byte_limit) for file in iter_input_files(paths, byte_limit))
-    except (ConfigError, CorruptionError):
+    except ConfigError, CorruptionError:
         return False
 
 

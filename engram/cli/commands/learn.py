@@ -4,7 +4,7 @@ import asyncio
 from collections import defaultdict
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from functools import partial
-from typing import Final, NamedTuple, TextIO, TypeVar
+from typing import Final, NamedTuple, TextIO
 
 import msgspec
 
@@ -39,8 +39,6 @@ UNEXPLAINED_PATIENCE_S: Final = 1800.0
 
 CHECK_REASON_PREFIX: Final = "the model is being checked"
 RESUME_HINT: Final = "run the same command again to continue"
-
-ItemT = TypeVar("ItemT")
 
 
 class LearnOptions(msgspec.Struct, frozen=True, kw_only=True):
@@ -229,7 +227,7 @@ def _has_message_since(session: SessionView, since_ms: int) -> bool:
     return parse_time("timestamp", session.last.timestamp) >= since_ms
 
 
-async def _for_each(items: Iterable[ItemT], handle: Callable[[ItemT], Awaitable[None]]) -> None:
+async def _for_each[ItemT](items: Iterable[ItemT], handle: Callable[[ItemT], Awaitable[None]]) -> None:
     """Handle the items, `CONCURRENCY` at a time."""
     remaining = iter(items)
 

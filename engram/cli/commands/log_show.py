@@ -39,7 +39,7 @@ class LogShowOptions(msgspec.Struct, frozen=True, kw_only=True):
     format: str
     with_text: bool
 
-    def matches(self, line: "EventLine") -> bool:
+    def matches(self, line: EventLine) -> bool:
         """Return whether a line passes the session and type filters."""
         if self.session is not None and line.fields.get("session_id") != self.session:
             return False

@@ -64,7 +64,10 @@ class _Table(NamedTuple):
 def format_grid(rows: Sequence[Row], header_count: int = 0) -> Iterator[str]:
     """Yield the blocks for rows of equal length. `header_count` is what the file declares, or else the library's guess."""
     if not all(map(_SIGNS.isdisjoint, rows)):
-        borders = [False, *(any(map(_are_named_apart, *pair)) for pair in pairwise(zip(*rows, strict=True)))]
+        borders = [
+            False,
+            *(any(map(_are_named_apart, *pair, strict=False)) for pair in pairwise(zip(*rows, strict=True))),
+        ]
         rows = [row if _SIGNS.isdisjoint(row) else _join_signs(row, borders) for row in rows]
     while gutter := _find_gutter(rows):
         yield from _format_column([row[:gutter] for row in rows], 0)
@@ -330,7 +333,7 @@ def _find_header(rows: Sequence[Row], later: Sequence[Row], previous: _Table, de
 
 def _is_group_row(row: Row) -> bool:
     """Return whether a row above a header can name groups of its columns."""
-    return _has_only_names(row) and (not row[0] or any(map(_is_merged, row, row[1:])))
+    return _has_only_names(row) and (not row[0] or any(map(_is_merged, row, row[1:], strict=False)))
 
 
 def _find_header_end(rows: Sequence[Row], start: int, end: int) -> int:

@@ -196,7 +196,7 @@ def _parse_call_arguments(message: Mapping[str, Any]) -> Mapping[str, Any]:
     )
     try:
         return as_dict(json.loads(text, strict=False))
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return {}
 
 

@@ -81,5 +81,5 @@ def _extract_formula(value: object) -> str:
 def _try_parse_json(content: str) -> object:
     try:
         return json.loads(content)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return None

@@ -80,7 +80,7 @@ class ForeignConversation(msgspec.Struct, frozen=True, kw_only=True):
     user_uuid: str | None = None
     """The other program's internal id of the user, used if there is no id that a client chose."""
     agent_id: str | None = None
-    previous: "ForeignConversation | None" = None
+    previous: ForeignConversation | None = None
     """The conversation as earlier versions read it, if they gave it other owners or another session."""
     messages: Sequence[ForeignMessage] = ()
     facts: Sequence[ForeignFact] = ()

@@ -48,7 +48,7 @@ _BEFORE_JSON: Final = codecs.BOM_UTF8 + codecs.BOM_UTF16 + b"\0 \t\r\n"
 _JSON_IN_STRING: Final = re.compile(r'"(?: |\\[nrt"\\]|\\ufeff)*[\[{]')
 """The beginning of a string that contains JSON."""
 
-Record = Mapping[str, Any]
+type Record = Mapping[str, Any]
 
 
 class EnvelopeFields(dict[str, Any]):

@@ -55,7 +55,7 @@ def as_json_object(value: object) -> Mapping[str, Any]:
     """Return an object of JSON, also one that is encoded in a string, as in dumps of databases; else an empty one."""
     try:
         return as_dict(json.loads(value) if isinstance(value, str) and value.lstrip().startswith("{") else value)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return {}
 
 

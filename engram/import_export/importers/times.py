@@ -85,7 +85,7 @@ def _parse_text_ms(value: object) -> int | None:
         return UNREADABLE_TIME
     try:
         at_ms = round((moment if moment.tzinfo else moment.replace(tzinfo=UTC)).timestamp() * 1000)
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         return None
     return at_ms if at_ms > 0 else None
 

@@ -14,7 +14,7 @@ from numpy.typing import NDArray
 from engram.inference.pretrained.architectures import TENSOR_NAMES, ModelConfig, TensorNames
 from engram.inference.pretrained.tensors import Tensor, TensorFile
 
-ColumnIndexes = NDArray[np.intp]
+type ColumnIndexes = NDArray[np.intp]
 
 COLUMN_MULTIPLE: Final = 8
 """The matrix is padded to a multiple of this: BLAS takes extra passes for a remainder, so 13 columns cost more than 16."""
@@ -31,7 +31,7 @@ class Linear:
         self.bias = tensors.get_tensor(f"{name}.bias", out_features).to_array()[:, None]
 
     def __call__(self, columns: Tensor) -> Tensor:
-        result = self.weight @ columns
+        result: Tensor = self.weight @ columns
         result += self.bias
         return result
 
@@ -168,7 +168,8 @@ class BertEncoder:
 
 def _sum_columns(matrices: Tensor) -> Tensor:
     """Return a row with the sum of each column. For short rows BLAS is several times as fast as `sum`."""
-    return np.ones((1, matrices.shape[-2]), np.float32) @ matrices
+    sums: Tensor = np.ones((1, matrices.shape[-2]), np.float32) @ matrices
+    return sums
 
 
 def gelu(numbers: Tensor) -> Tensor:

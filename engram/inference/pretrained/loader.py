@@ -28,7 +28,7 @@ WEIGHT_FILES: Final = (
 SPECIAL_TOKEN_COUNT: Final = 2
 """Tokens that stand around a text: [CLS] and [SEP], or what a model has in their place."""
 
-Encode = Callable[[str], list[int]]
+type Encode = Callable[[str], list[int]]
 
 
 class PretrainedModel(NamedTuple):

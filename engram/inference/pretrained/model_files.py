@@ -4,7 +4,7 @@ import logging
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
-from typing import Final, TypeVar
+from typing import Final
 
 import msgspec
 
@@ -18,8 +18,6 @@ from engram.inference.pretrained.download import (
     find_cached_folder,
     remove_partial_files,
 )
-
-T = TypeVar("T")
 
 DOWNLOAD_PATTERNS: Final = (
     "config.json",
@@ -103,7 +101,7 @@ def _download_first_available(
     for revision in revisions[:-1]:
         try:
             return _download(name, revision, required_files, weights, check)
-        except (DownloadStalledError, DownloadStoppedError):
+        except DownloadStalledError, DownloadStoppedError:
             raise  # another revision would fare no better
         except ConfigError:
             continue
@@ -158,7 +156,7 @@ def _format_download_error(name: str, revision: str, reason: str) -> str:
     )
 
 
-def read_json(path: Path, kind: type[T]) -> T:
+def read_json[T](path: Path, kind: type[T]) -> T:
     """Parse one of a model's JSON files.
 
     Raises:

@@ -18,7 +18,7 @@ E5_MODEL_NAME: Final = re.compile(r"(?:^|.*[-_])e5[-_].*", re.IGNORECASE | re.DO
 INSTRUCT_MARKER: Final = "instruct"
 """In the name of an e5 model that wants an instruction before queries instead, which depends on the task."""
 
-Prefixes = tuple[str, str]
+type Prefixes = tuple[str, str]
 """What is put before queries, and before messages."""
 
 E5_PREFIXES: Final[Prefixes] = ("query: ", "passage: ")

@@ -31,7 +31,7 @@ FIELD_NUMBERS: Final = {
 FLOAT_ATTRIBUTE: Final = 1
 INTEGER_ATTRIBUTE: Final = 2
 
-_Value = bytes | str | int | float
+type _Value = bytes | str | int | float
 
 
 class OnnxGraph:

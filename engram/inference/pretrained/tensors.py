@@ -18,7 +18,7 @@ from engram.util.system import read_unmapped, release_mapped_pages
 TYPES: Final[Mapping[str, type[np.generic]]] = {"F32": np.float32, "F16": np.float16, "BF16": np.uint16}
 """NumPy has no bfloat16, which is the upper half of a float32: its bits are read as integers."""
 
-Tensor = NDArray[np.float32]
+type Tensor = NDArray[np.float32]
 
 
 class StoredTensor(NamedTuple):

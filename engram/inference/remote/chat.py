@@ -355,7 +355,7 @@ def _plausible_count(tokens: object) -> int:
 def _decode_response(body: bytes, service_name: str) -> _ChatResponse:
     try:
         return _response_decoder.decode(body)
-    except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError):
+    except msgspec.MsgspecError, UnicodeDecodeError, RecursionError:
         raise ChatError(f"{service_name} sent {len(body)} bytes that are no answer", permanent=False) from None
 
 

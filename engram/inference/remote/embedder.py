@@ -304,7 +304,7 @@ def _average_pieces(text_pieces: Sequence[str], vectors_by_text: VectorsByText) 
         [vectors_by_text[piece] for piece in text_pieces], axis=0, weights=[len(piece) for piece in text_pieces]
     )
     norm = float(np.linalg.norm(total))
-    return (total / (norm or 1.0)).astype(np.float32)
+    return np.asarray(total / (norm or 1.0), np.float32)
 
 
 def parse_embeddings_response(body: bytes, count: int, dimension: int | None) -> Matrix:
@@ -316,7 +316,7 @@ def parse_embeddings_response(body: bytes, count: int, dimension: int | None) ->
     try:
         rows = _order_rows(_response_decoder.decode(body).data, count)
         vectors = [_decode_vector(row.embedding) for row in rows]
-    except (msgspec.MsgspecError, UnicodeDecodeError, binascii.Error, ValueError):
+    except msgspec.MsgspecError, UnicodeDecodeError, binascii.Error, ValueError:
         raise EmbedderError(
             f"the embedder sent {len(body)} bytes that are no embeddings", permanent=False, kind="unusable"
         ) from None

@@ -59,6 +59,6 @@ def parse_error_body(body: bytes) -> ErrorBody:
     """Return the error in a response; an empty one if there is none, or it has another form."""
     try:
         response = msgspec.json.decode(body, type=_Response)
-    except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError):
+    except msgspec.MsgspecError, UnicodeDecodeError, RecursionError:
         return ErrorBody()
     return response.error or (response.choices or [_Choice()])[0].error or ErrorBody()

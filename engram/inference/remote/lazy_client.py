@@ -32,7 +32,7 @@ class LazyOpenAIClient:
         self._lock = asyncio.Lock()
         self._client: OpenAIClient | None = None
 
-    async def get_client(self) -> "OpenAIClient":
+    async def get_client(self) -> OpenAIClient:
         """Return the client."""
         async with self._lock:
             if self._client is None:
@@ -51,7 +51,7 @@ class LazyOpenAIClient:
         try:
             async with asyncio.timeout(CONNECT_TIMEOUT_S):
                 _, writer = await asyncio.open_connection(host, address.port or DEFAULT_PORTS.get(address.scheme, 443))
-        except (OSError, TimeoutError):
+        except OSError, TimeoutError:
             return False
         writer.close()
         return True
@@ -62,7 +62,7 @@ class LazyOpenAIClient:
         if client is not None:
             await client.close()
 
-    def _create_client(self) -> "OpenAIClient":
+    def _create_client(self) -> OpenAIClient:
         from engram.inference.remote.client import OpenAIClient  # noqa: PLC0415 - see above
 
         return OpenAIClient(

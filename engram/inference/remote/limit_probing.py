@@ -20,10 +20,10 @@ COMMON_BATCH_SIZES: Final = (100, 64, 32, 20, 10, 4, 1)
 
 Vector = NDArray[np.float32]
 
-VectorsByText = dict[str, Vector]
+type VectorsByText = dict[str, Vector]
 """Vectors of the texts that were already embedded for the same caller."""
 
-Send = Callable[[Sequence[str], VectorsByText], Awaitable[None]]
+type Send = Callable[[Sequence[str], VectorsByText], Awaitable[None]]
 """Sends one request, with retries, and adds its vectors to those known."""
 
 

@@ -76,7 +76,7 @@ class ConfChanger:
         draft.leave_joint()
         return draft.validate()
 
-    def _new_draft(self) -> "_DraftConfiguration":
+    def _new_draft(self) -> _DraftConfiguration:
         draft = _DraftConfiguration(self._tracker, self._last_index)
         draft.validate()
         return draft

@@ -148,7 +148,7 @@ class RaftLog:
         """Return whether the entry at `index` is known, and of `term`."""
         try:
             return self.term(index) == term
-        except (CompactedError, EntryUnavailableError):
+        except CompactedError, EntryUnavailableError:
             return False
 
     def is_up_to_date(self, last_index: int, last_term: int) -> bool:
@@ -230,7 +230,7 @@ class RaftLog:
         while index > 0:
             try:
                 own_term = self.term(index)
-            except (CompactedError, EntryUnavailableError):
+            except CompactedError, EntryUnavailableError:
                 return index, 0
             if own_term <= term:
                 return index, own_term

@@ -275,7 +275,7 @@ class Message(msgspec.Struct, frozen=True, gc=False, kw_only=True):
     reject_hint: int = 0
     """Where a follower that rejects `index` believes that the logs may still agree; its term there is `log_term`."""
     context: bytes = b""
-    responses: "tuple[Message, ...]" = ()
+    responses: tuple[Message, ...] = ()
     session: int = 0
     """`Progress.session` of the member that an append is for, repeated in the answer; 0: unknown."""
 

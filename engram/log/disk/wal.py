@@ -17,7 +17,7 @@ from typing import Final, NamedTuple, Protocol
 import numpy as np
 from numpy.typing import NDArray
 
-WordPair = tuple[int, int]
+type WordPair = tuple[int, int]
 
 HEADER_BYTES: Final = 32
 FRAME_HEADER_BYTES: Final = 24

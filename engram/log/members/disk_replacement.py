@@ -38,7 +38,7 @@ class DiskReplacement:
             if self._replica.is_leader:
                 try:
                     await self._check_members()
-                except (RequestError, UnavailableError, TimedOutError):
+                except RequestError, UnavailableError, TimedOutError:
                     continue  # another change is under way, or too few nodes are alive: it is tried again
 
     async def _check_members(self) -> None:

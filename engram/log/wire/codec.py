@@ -5,7 +5,6 @@ local append or apply thread, which the core would trust.
 """
 
 from collections.abc import Sequence
-from typing import TypeVar
 
 import google_crc32c
 import msgspec
@@ -31,8 +30,6 @@ MESSAGE_OVERHEAD_BYTES = 128
 
 ENTRY_OVERHEAD_BYTES = 40
 
-_FlatStruct = TypeVar("_FlatStruct", bound=msgspec.Struct)
-ProtoMessage = TypeVar("ProtoMessage", bound=protobuf.Message)
 
 _NETWORK_MESSAGE_TYPES = {int(kind): kind for kind in MessageType if kind not in LOCAL_ONLY_TYPES}
 _ENTRY_KINDS = {int(kind): kind for kind in EntryKind}
@@ -276,7 +273,7 @@ def decode_snapshot_response(data: bytes) -> SnapshotResponse:
     )
 
 
-def _parse_protobuf(kind: type[ProtoMessage], data: bytes) -> ProtoMessage:
+def _parse_protobuf[ProtoMessage: protobuf.Message](kind: type[ProtoMessage], data: bytes) -> ProtoMessage:
     proto = kind()
     try:
         proto.ParseFromString(data)
@@ -308,7 +305,7 @@ def _fill_message(proto: wire.Message, message: Message) -> None:
         _fill_snapshot(proto.snapshot, message.snapshot)
 
 
-def _fill_entries(proto_entries: "RepeatedCompositeFieldContainer[wire.Entry]", entries: Sequence[Entry]) -> None:
+def _fill_entries(proto_entries: RepeatedCompositeFieldContainer[wire.Entry], entries: Sequence[Entry]) -> None:
     for entry in entries:
         proto_entry = proto_entries.add()
         proto_entry.term = entry.term
@@ -380,7 +377,9 @@ def _estimate_snapshot_bytes(snapshot: Snapshot) -> int:
     return MESSAGE_OVERHEAD_BYTES + len(snapshot.data) + 10 * sum(map(len, id_lists))
 
 
-def _protobuf_to_struct(struct_type: type[_FlatStruct], message: protobuf.Message) -> _FlatStruct:
+def _protobuf_to_struct[FlatStruct: msgspec.Struct](
+    struct_type: type[FlatStruct], message: protobuf.Message
+) -> FlatStruct:
     """Return the struct `struct_type` with the fields of `message`, none of them nested."""
     return struct_type(**{name: getattr(message, name) for name in struct_type.__struct_fields__})
 

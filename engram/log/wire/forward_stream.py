@@ -11,7 +11,7 @@ import logging
 from collections.abc import Awaitable, Callable
 from contextlib import AbstractAsyncContextManager
 from itertools import count
-from typing import Final, TypeAlias
+from typing import Final
 
 import msgspec
 
@@ -44,7 +44,7 @@ UNSUPPORTED_RETRY_S: Final = 5.0
 IDLE_S: Final = 60.0
 """A stream without requests is closed after this long, or twice that: its node may have lost leadership, or left the cluster."""
 
-RequestHandler: TypeAlias = Callable[[bytes], Awaitable[bytes]]
+type RequestHandler = Callable[[bytes], Awaitable[bytes]]
 
 _request_decoder = msgspec.msgpack.Decoder(list[tuple[int, bytes]])
 _response_decoder = msgspec.msgpack.Decoder(list[tuple[int, bytes | None]])

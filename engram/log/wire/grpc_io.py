@@ -4,7 +4,6 @@ import asyncio
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
 from contextlib import asynccontextmanager
-from typing import TypeAlias
 
 import grpc
 import grpc.aio
@@ -59,7 +58,7 @@ _CONNECT_ERROR_PREFIX = "Failed to connect to remote host: "
 
 _GRPC_ERRORS = (grpc.aio.AioRpcError, grpc.aio.BaseError, asyncio.InvalidStateError)
 
-_Context: TypeAlias = "grpc.aio.ServicerContext[bytes, bytes]"
+type _Context = grpc.aio.ServicerContext[bytes, bytes]
 
 
 class StreamError(Exception):
@@ -77,7 +76,7 @@ class UnsupportedRequestError(StreamError):
 @asynccontextmanager
 async def dial(
     address: str, method: str, node_id: int = 0, tls: NodeTls | None = None
-) -> AsyncIterator["OutgoingStream"]:
+) -> AsyncIterator[OutgoingStream]:
     """Open a stream to `address`; a new connection each time, so that gRPC's own backoff never applies.
 
     With `tls`, the node that answers must be node `node_id`.
@@ -170,8 +169,8 @@ class IncomingStream:
         await _abort_with_refusal(self._context, refusal, detail)
 
 
-StreamHandler: TypeAlias = Callable[[IncomingStream], Awaitable[None]]
-UnaryHandler: TypeAlias = Callable[[bytes], Awaitable[bytes | None]]
+type StreamHandler = Callable[[IncomingStream], Awaitable[None]]
+type UnaryHandler = Callable[[bytes], Awaitable[bytes | None]]
 """Returns the response; None if it does not handle such requests at the moment."""
 
 
@@ -273,14 +272,14 @@ async def _abort_with_refusal(context: _Context, refusal: RefusalReason, detail:
     await context.abort(grpc.StatusCode.FAILED_PRECONDITION, detail, trailing_metadata=((REFUSAL_KEY, refusal),))
 
 
-def _wrap_stream_handler(handler: StreamHandler) -> "grpc.RpcMethodHandler[bytes, bytes]":
+def _wrap_stream_handler(handler: StreamHandler) -> grpc.RpcMethodHandler[bytes, bytes]:
     async def handle(_: AsyncIterator[bytes], context: _Context) -> None:
         await handler(IncomingStream(context))
 
     return grpc.stream_stream_rpc_method_handler(handle)
 
 
-def _wrap_unary_handler(handler: UnaryHandler) -> "grpc.RpcMethodHandler[bytes, bytes]":
+def _wrap_unary_handler(handler: UnaryHandler) -> grpc.RpcMethodHandler[bytes, bytes]:
     async def handle(request: bytes, context: _Context) -> bytes:
         try:
             check_certificate(_get_certificate_node_ids(context))
@@ -297,7 +296,7 @@ def _wrap_unary_handler(handler: UnaryHandler) -> "grpc.RpcMethodHandler[bytes, 
 class OutgoingStream:
     """The client's end of a stream, from before it is open. Every method raises StreamError once it is broken."""
 
-    def __init__(self, call: "grpc.aio.StreamStreamCall[bytes, bytes]") -> None:
+    def __init__(self, call: grpc.aio.StreamStreamCall[bytes, bytes]) -> None:
         self._call = call
 
     @property

@@ -258,11 +258,11 @@ class HandshakeValidator:
                 "a disk was lost or exchanged; remove the node and add it again",
             )
 
-    def _record_boot(self, node_id: int, boot: "_NodeBoot") -> None:
+    def _record_boot(self, node_id: int, boot: _NodeBoot) -> None:
         self._check_boot_not_stale(node_id, boot)
         self._boots[node_id] = boot
 
-    def _check_boot_not_stale(self, node_id: int, boot: "_NodeBoot") -> None:
+    def _check_boot_not_stale(self, node_id: int, boot: _NodeBoot) -> None:
         latest = self._boots.get(node_id)
         if latest is not None and latest.store_id == boot.store_id and boot.boot_epoch < latest.boot_epoch:
             raise StreamRefusedError(

@@ -6,7 +6,7 @@ See engram/log/wire/snapshot_sender.py for the sender, and for the protocol.
 import asyncio
 import hashlib
 from collections.abc import Awaitable, Callable, Coroutine, Sequence
-from typing import Any, NamedTuple, Protocol, TypeVar
+from typing import Any, NamedTuple, Protocol
 
 from engram.log.consensus.types import Entry, Message, MessageType
 from engram.log.wire import codec
@@ -16,8 +16,6 @@ from engram.log.wire.handler import TransportHandler
 from engram.log.wire.handshake import RefusalReason, StreamRefusedError, is_stale_hello
 from engram.log.wire.peer_connection import PeerOptions
 
-T = TypeVar("T")
-
 
 class ReceiverTransport(Protocol):
     """What the receiver of snapshots needs from the transport that owns it."""
@@ -25,10 +23,10 @@ class ReceiverTransport(Protocol):
     async def accept_stream(self, hello: Hello, stream: IncomingStream) -> Welcome:
         """Return the response to `hello`; raises RefusedError if its sender may not send."""
 
-    async def run_shielded(self, work: Coroutine[Any, Any, T]) -> T:
+    async def run_shielded[T](self, work: Coroutine[Any, Any, T]) -> T:
         """Run `work` to completion, even if the caller is cancelled."""
 
-    async def call_handler(self, handler_call: Awaitable[T]) -> T:
+    async def call_handler[T](self, handler_call: Awaitable[T]) -> T:
         """Await a call of the handler; raises StreamError if it fails, which stops the transport."""
 
 
@@ -116,11 +114,11 @@ class SnapshotReceiver:
     async def _stage_rows(self, transfer: _Transfer, entries: Sequence[Entry]) -> None:
         await self._call_handler_shielded(transfer, lambda: self._handler.stage_snapshot_rows(entries))
 
-    async def _call_handler_shielded(self, transfer: _Transfer, callback: Callable[[], Awaitable[T]]) -> T:
+    async def _call_handler_shielded[T](self, transfer: _Transfer, callback: Callable[[], Awaitable[T]]) -> T:
         """Run a call of the handler to completion; calls of two transfers never overlap."""
         return await self._transport.run_shielded(self._call_handler_if_current(transfer, callback))
 
-    async def _call_handler_if_current(self, transfer: _Transfer, callback: Callable[[], Awaitable[T]]) -> T:
+    async def _call_handler_if_current[T](self, transfer: _Transfer, callback: Callable[[], Awaitable[T]]) -> T:
         async with self._lock:
             if self._current is not transfer:
                 raise StreamRefusedError(

@@ -198,7 +198,7 @@ class QuestionCacheStub:
         try:
             async with asyncio.timeout(CLAIM_S):
                 return await self._channel.call(CLAIM_QUESTION, key)
-        except (TimeoutError, TimedOutError):
+        except TimeoutError, TimedOutError:
             return NO_CLAIM
 
     def hand_over(self, key: QuestionKey, generation: int, question: EncodedQuestion | None) -> None:

@@ -19,7 +19,7 @@ SUMMED_GAUGES: Final = frozenset(
 )
 """Gauges that are summed as well."""
 
-SampleKey = tuple[str, tuple[tuple[str, str], ...]]
+type SampleKey = tuple[str, tuple[tuple[str, str], ...]]
 
 
 def collect_samples(registry: CollectorRegistry) -> list[MetricSample]:

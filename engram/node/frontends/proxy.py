@@ -139,7 +139,7 @@ async def _forward_request(
             uploading = tasks.create_task(_forward_request_body(request, writer))
             head = await _read_response_head(reader)
         return await _stream_response(request, head, reader, close_connection=close_connection)
-    except (ConnectionError, asyncio.IncompleteReadError, asyncio.LimitOverrunError):
+    except ConnectionError, asyncio.IncompleteReadError, asyncio.LimitOverrunError:
         return None
     finally:
         if uploading is not None:

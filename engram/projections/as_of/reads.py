@@ -7,7 +7,7 @@ and from the present at the same moment.
 
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
-from typing import Final, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 
 from engram.disk.database import Connection
 from engram.events import Event, MessageEmbedded, WorkAbandoned
@@ -57,8 +57,6 @@ _COUNTS: Final = "SELECT count(*), coalesce(sum(tokens), 0) FROM messages WHERE 
 _PENDING: Final = "SELECT count(*) FROM messages WHERE session_key = ? AND ordinal < ? AND embedding = 1"
 _FACTS: Final = "SELECT count(*) FROM facts WHERE session_key = ? AND session_key > 0 AND slot < ?"
 
-ResultT = TypeVar("ResultT")
-
 
 class UnresolvedEmbedding(NamedTuple):
     """A message whose vectors at the horizon cannot be determined from the rows."""
@@ -101,7 +99,7 @@ class PastReads(SessionReads):
         self.log = log
         self.horizon = log_index
 
-    async def run_query(self, query: Callable[[Connection], ResultT], *, is_small: bool = False) -> ResultT:
+    async def run_query[ResultT](self, query: Callable[[Connection], ResultT], *, is_small: bool = False) -> ResultT:
         """Run a read-only `query` on the store's connection, and return its result."""
         return await self.present.run_query(query, is_small=is_small)
 
@@ -161,7 +159,7 @@ class PastReads(SessionReads):
         """Take the present's cached result: messages are only appended."""
         return await self.present.find_ordinals(session, end, find)
 
-    async def derive_from_messages(
+    async def derive_from_messages[ResultT](
         self, session: SessionRow, ordinals: range, derive: Callable[[Sequence[MessageRow]], Sequence[ResultT]]
     ) -> Sequence[ResultT]:
         """Take the present's cached result: messages never change."""
@@ -185,7 +183,7 @@ class PastReads(SessionReads):
         page = [row for row in rows if not after or (row.slot < after if descending else row.slot > after)]
         return page if limit == NO_LIMIT else page[:limit]
 
-    async def derive_from_records(
+    async def derive_from_records[ResultT](
         self, session: SessionRow, collection: str, derive: Callable[[Sequence[RecordRow]], ResultT]
     ) -> ResultT:
         """Take the present's cached result if the session has not changed since: every prompt reads a recent past."""
@@ -193,7 +191,7 @@ class PastReads(SessionReads):
         has_changed = await self.present.timeline(session.session_key, after=self.horizon, limit=1)
         return await super().derive_from_records(session, collection, derive) if has_changed else derived
 
-    async def derive_from_notes(
+    async def derive_from_notes[ResultT](
         self, owner: NoteOwner, derive: Callable[[Sequence[NoteRow]], ResultT]
     ) -> ResultT | None:
         """Take the present's cached result if no note was written since."""

@@ -35,7 +35,7 @@ class DocumentSearchData(NamedTuple):
     """Little-endian float16 of length one; None for a text without a word."""
 
 
-SearchDataBuilder = Callable[[Sequence[RecordRow]], DocumentSearchData]
+type SearchDataBuilder = Callable[[Sequence[RecordRow]], DocumentSearchData]
 """Returns the search texts and vectors of documents. It may be called from any thread."""
 
 

@@ -158,7 +158,7 @@ class DocumentTable:
         columns = [matches[name].to_pylist() for name in document_rows.KEY_COLUMNS]
         times = matches["updated_at"].cast("int64").to_pylist()
         identities = set(map(_document_identity, rows))
-        versions = map(_StoredVersion, matches["_rowid"].to_pylist(), zip(*columns, strict=True), times)
+        versions = map(_StoredVersion, matches["_rowid"].to_pylist(), zip(*columns, strict=True), times, strict=True)
         return [version for version in versions if version.identity in identities]
 
     def _forget(self, erasures: Sequence[LanceErasure]) -> None:

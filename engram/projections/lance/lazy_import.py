@@ -13,9 +13,7 @@ from contextlib import contextmanager
 from importlib.abc import Loader, MetaPathFinder
 from importlib.machinery import ModuleSpec
 from types import ModuleType, SimpleNamespace
-from typing import Any, Final, TypeVar
-
-Method = TypeVar("Method")
+from typing import Any, Final
 
 CATALOG_CLIENT_PACKAGE: Final = "lance_namespace_urllib3_client"
 OVERRIDE_CHECKS_PACKAGE: Final = "overrides"
@@ -30,7 +28,7 @@ class _StubClass(SimpleNamespace):
     """Stands in for every class of an omitted module: instances store their arguments without validation."""
 
 
-def _stub_override(method: Method) -> Method:
+def _stub_override[Method](method: Method) -> Method:
     """Stands in for the decorator `override`; like that of Python 3.12, it does not check the method."""
     return method
 

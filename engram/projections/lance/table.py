@@ -82,7 +82,7 @@ class Database(NamedTuple):
         """Whether the tables are on a local disk, so that a read error cannot be a network failure."""
         return parse_local_path(self.uri) is not None
 
-    def open_table(self, name: str) -> "LanceTable | None":
+    def open_table(self, name: str) -> LanceTable | None:
         """Return a table; None if there is none."""
         try:
             dataset = self.lance.dataset(self._table_uri(name), session=_create_session(self.lance))
@@ -92,7 +92,7 @@ class Database(NamedTuple):
             raise
         return LanceTable(self, name, dataset)
 
-    def create_table(self, name: str, columns: Any) -> "LanceTable":
+    def create_table(self, name: str, columns: Any) -> LanceTable:
         """Return a new, empty table."""
         dataset = self.lance.write_dataset(
             columns.empty_table(),

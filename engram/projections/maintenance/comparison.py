@@ -77,7 +77,7 @@ def describe_session(session_id: str) -> str:
     return f"session {session_id}" if is_client_session(bare_id) else f"{session_title(bare_id)}{separator}{tenant}"
 
 
-CatchUp = Callable[[int], Awaitable[None]]
+type CatchUp = Callable[[int], Awaitable[None]]
 """Folds the other store up to a log index, and not further."""
 
 
@@ -102,7 +102,7 @@ class _SliceResult(NamedTuple):
 
     rows: int
     end: RowKey | None
-    mismatch: "RowPair | None"
+    mismatch: RowPair | None
 
 
 async def _compare_model(

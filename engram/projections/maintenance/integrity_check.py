@@ -42,7 +42,7 @@ class UncheckedTable(NamedTuple):
         )
 
 
-CheckStep = StoreDifference | UncheckedTable | int
+type CheckStep = StoreDifference | UncheckedTable | int
 """A difference, a table that was not checked, or the number of tables checked since."""
 
 

@@ -9,7 +9,7 @@ from engram.projections.maintenance.comparison import StoreDifference
 
 RebuildTarget = Literal["projections", "lancedb", "redis", "all"]
 JobKind = Literal["verify"] | RebuildTarget
-JobState = Literal["running", "done", "failed"]
+type JobState = Literal["running", "done", "failed"]
 
 
 @dataclass(slots=True)

@@ -15,7 +15,7 @@ RANGE_ROWS: Final = 1_000
 TRIES: Final = 5
 """How often a range that differs is compared again: a running node writes and deletes meanwhile."""
 
-ReadRows = Callable[[int, int], Awaitable[Batch[EmbeddedRow]]]
+type ReadRows = Callable[[int, int], Awaitable[Batch[EmbeddedRow]]]
 
 
 class ChunkPair(NamedTuple):

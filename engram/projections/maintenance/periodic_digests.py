@@ -79,7 +79,7 @@ class DigestThrottle:
     def __init__(
         self,
         path: Path,
-        store: "AnyStore",
+        store: AnyStore,
         clock: Clock,
         sleep: Callable[[float], None] = time.sleep,
         *,
@@ -126,7 +126,7 @@ class PeriodicDigester:
     def __init__(
         self,
         path: Path,
-        store: "AnyStore",
+        store: AnyStore,
         clock: Clock,
         *,
         sleep: Callable[[float], Awaitable[None]] = asyncio.sleep,

@@ -6,7 +6,7 @@ come from indexes that have dropped them. Not thread-safe: used on the event loo
 
 import sys
 from collections.abc import Callable, Collection, Hashable, Iterable, Sequence
-from typing import Any, Final, Generic, NamedTuple, TypeVar
+from typing import Any, Final, NamedTuple
 
 from engram.projections.primary.conversation import Conversation
 from engram.projections.primary.rows import MessageKey, MessageRow, RecordRow, message_key
@@ -23,8 +23,6 @@ DERIVED_BYTES: Final = 1_200
 ORDINAL_BYTES: Final = 40
 """The same for a value that was derived from a message, and for a number in a list."""
 
-DerivedT = TypeVar("DerivedT")
-
 
 class ConversationCacheKey(NamedTuple):
     """A session, and the number of its messages that was requested."""
@@ -34,7 +32,7 @@ class ConversationCacheKey(NamedTuple):
     limit: int
 
 
-class MessageExtracts(NamedTuple, Generic[DerivedT]):
+class MessageExtracts[DerivedT](NamedTuple):
     """The values extracted from a session's messages before `next_ordinal`."""
 
     next_ordinal: int
@@ -124,13 +122,13 @@ class ReadCache:
             (session_key, key), _Entry(derived, (session_key,), version), MESSAGE_BYTES + size_bytes
         )
 
-    def get_extracts(
+    def get_extracts[DerivedT](
         self, session_key: int, extract: Callable[[MessageRow], Sequence[DerivedT]]
     ) -> MessageExtracts[DerivedT]:
         """Return what `extract` has returned so far for the first messages of a session."""
         return self._extracts.get((session_key, extract)) or MessageExtracts(0, [])
 
-    def put_extracts(
+    def put_extracts[DerivedT](
         self, session_key: int, extract: Callable[[MessageRow], Sequence[DerivedT]], extracts: MessageExtracts[DerivedT]
     ) -> None:
         """Cache what `extract` returned for the first messages of a session."""

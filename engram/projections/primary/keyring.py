@@ -78,7 +78,7 @@ class Keyring(NamedTuple):
         existing = self.tenants.get(tenant)
         return NO_LIMITS if existing is None else existing.limits
 
-    def with_changes(self, keys: Iterable[ApiKey], tenants: Iterable[Tenant], log_index: int) -> "Keyring":
+    def with_changes(self, keys: Iterable[ApiKey], tenants: Iterable[Tenant], log_index: int) -> Keyring:
         """Return the keyring with the changes of a batch. The dictionaries are shared: this one changes, too."""
         self.keys.update((key.key_id, key) for key in keys)
         self.tenants.update((tenant.tenant, tenant) for tenant in tenants)
@@ -92,7 +92,7 @@ class Keyring(NamedTuple):
     def add_usage(self, changes: Mapping[str, TenantUsage]) -> None:
         """Add `changes` to the usage of tenants."""
         for tenant, change in changes.items():
-            usage = TenantUsage(*map(add, self.usage.pop(tenant, NO_USAGE), change))
+            usage = TenantUsage(*map(add, self.usage.pop(tenant, NO_USAGE), change, strict=True))
             if usage.sessions:
                 self.usage[tenant] = usage
 

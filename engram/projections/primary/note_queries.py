@@ -91,7 +91,7 @@ class NoteOwner(NamedTuple):
     session_key: int = 0
 
     @classmethod
-    def of_session(cls, session: SessionRow) -> "NoteOwner":
+    def of_session(cls, session: SessionRow) -> NoteOwner:
         """Return the owner of a session's notes: its user, else the session itself."""
         if session.user_id is None:
             return cls(session.tenant, None, session.session_id, session.session_key)

@@ -8,7 +8,7 @@ from typing import Final, Literal
 from engram.disk.database import Connection
 from engram.events import owner_hash
 
-OwnerKind = Literal["user", "agent"]
+type OwnerKind = Literal["user", "agent"]
 
 _SESSIONS_WITH_PROFILES: Final = "sessions s CROSS JOIN profiles p ON p.session_key = s.session_key"
 

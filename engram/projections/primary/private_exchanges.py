@@ -20,7 +20,7 @@ from engram.projections.primary.queries import NO_LIMIT, messages_between, snaps
 from engram.projections.primary.replies import ANSWER, DISTANCE_MAX, PERSON, SYSTEM, Post, Replies, describe_post
 from engram.projections.primary.rows import MessageRow
 
-HasMark = Callable[[MessageRow], bool]
+type HasMark = Callable[[MessageRow], bool]
 
 FIRST_PAGE_MESSAGES: Final = 4
 PAGE_MESSAGES_MAX: Final = 256

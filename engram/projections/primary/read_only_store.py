@@ -57,7 +57,7 @@ class ReadOnlyStore(PrimaryReads):
         await self._swap_reader(await open_reader(self.path)).close()
 
 
-AnyStore = PrimaryStore | ReadOnlyStore
+type AnyStore = PrimaryStore | ReadOnlyStore
 """A store whose file is in use, by this process or another one."""
 
 

@@ -82,7 +82,7 @@ class Replies:
         """With the link of its call for a result that has none."""
 
     @classmethod
-    def from_posts(cls, posts: Sequence[Post]) -> "Replies":
+    def from_posts(cls, posts: Sequence[Post]) -> Replies:
         """Return the replies among messages of one session, in their order."""
         has_hashes = any(post.link_hash is not None for post in posts)
         rows_by_id: dict[str | int | None, int] = {}

@@ -44,7 +44,7 @@ class SessionSelection(NamedTuple):
         """What follows FROM."""
         return f"sessions s INDEXED BY {self.index_name} {PROFILE_JOIN}"
 
-    def changed_after(self, log_index: int) -> "SessionSelection":
+    def changed_after(self, log_index: int) -> SessionSelection:
         """Return the selection of those that were created or changed after a log index."""
         condition = f"updated_index > :known_index AND {self.condition}"
         return SessionSelection(self.index_name, condition, {**self.values, "known_index": log_index})

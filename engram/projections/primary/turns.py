@@ -18,7 +18,7 @@ from engram.projections.primary.queries import messages_between, snapshot
 from engram.projections.primary.rows import MessageRow
 from engram.projections.primary.speaker_role import HAS_USER_TEXT_SQL, TOOL_RESULT_MARKER, has_user_text
 
-OrdinalQuery = Callable[[Connection, int, range], Sequence[int]]
+type OrdinalQuery = Callable[[Connection, int, range], Sequence[int]]
 """Lists some of a range of ordinals in the session of a key. Later messages must not change its result."""
 
 IS_REQUEST_SQL: Final = f"""

@@ -45,7 +45,7 @@ SELECT DISTINCT log_index FROM timeline WHERE log_index > ?4 AND session_key IN 
 """
 
 
-def user_entry_indexes(connection: Connection, *, tenant: str, user_id: str, after: int) -> "array[int]":
+def user_entry_indexes(connection: Connection, *, tenant: str, user_id: str, after: int) -> array[int]:
     """Return the log indexes of the entries that had an effect on sessions of a user, those after the index `after`."""
     values = (tenant, owner_hash(tenant, user_id), user_id, after)
     return array("q", [log_index for (log_index,) in connection.execute(_ENTRIES, values)])

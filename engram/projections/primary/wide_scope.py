@@ -37,7 +37,7 @@ class WideScope(Sequence[SessionRow]):
     """At first the CHOSEN_SESSIONS with the latest messages."""
     horizon: int = PRESENT
 
-    def including(self, sessions: Iterable[SessionRow]) -> "WideScope":
+    def including(self, sessions: Iterable[SessionRow]) -> WideScope:
         """Return the same scope, with more of its sessions read."""
         by_key = {row.session_key: row for row in (*sessions, *self.sessions)}
         return replace(self, sessions=[by_key[key] for key in sorted(by_key)])

@@ -26,7 +26,7 @@ PAGE_SESSIONS: Final = 200
 REBUILD_ROWS_MAX: Final = 2_000
 """Messages of one write: no request waits for a stopped node."""
 
-BatchWriter = Callable[[WriteBatch], Awaitable[object]]
+type BatchWriter = Callable[[WriteBatch], Awaitable[object]]
 """Writes a batch in one transaction."""
 
 

@@ -57,7 +57,7 @@ class RedisFeed:
         log_store: str,
         ttl_s: int,
         clock: Clock,
-        observer: "Metrics",
+        observer: Metrics,
         new_id: Callable[[], str],
         options: RedisOptions | None = None,
     ) -> None:

@@ -48,7 +48,7 @@ class RedisProjection:
         log_store: str,
         ttl_s: int,
         clock: Clock,
-        observer: "Metrics",
+        observer: Metrics,
         new_id: Callable[[], str],
     ) -> None:
         self.redis = redis

@@ -78,7 +78,7 @@ def _fold_entry(batch: BatchState, entry: DecodedEntry) -> list[Verdict]:
         return refusal_verdicts
     verdicts = [RULES[type(event)].fold(batch, event) for event in entry.events]
     batch.end_entry()
-    if (tag := entry.events[0].request) is not None and not any(map(_has_failed, entry.events, verdicts)):
+    if (tag := entry.events[0].request) is not None and not any(map(_has_failed, entry.events, verdicts, strict=True)):
         had_effect = verdicts[0].outcome is Outcome.ACCEPTED
         batch.receipts.append(RequestReceipt(tag.hash, entry.log_index, tag.detail, had_effect))
     if (

@@ -4,7 +4,7 @@ A message id cannot be reused within its session: deleting the message leaves a 
 """
 
 from collections.abc import Iterable, Mapping
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from engram.chat_formats.compare import has_same_calls_and_media, is_same_json
 from engram.chat_formats.links import hash_link, read_link
@@ -87,10 +87,7 @@ def embeds_message(event: MessageEmbedded, message: MessageState, log_index: int
     return message.log_index == (event.source_index or log_index)
 
 
-MessageEventT = TypeVar("MessageEventT", MessageAppended, MessageEmbedded, WorkAbandoned)
-
-
-class MessageEventRules(EventRules[MessageEventT]):
+class MessageEventRules[MessageEventT: (MessageAppended, MessageEmbedded, WorkAbandoned)](EventRules[MessageEventT]):
     """Rules common to all events about one message."""
 
     def client_id(self, event: MessageEventT) -> str:

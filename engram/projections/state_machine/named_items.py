@@ -1,6 +1,6 @@
 """Named items of a session (facts and records), and a batch's changes to them. Each kind has its own module of rules."""
 
-from typing import Generic, Protocol, TypeVar
+from typing import Protocol
 
 
 class HasSlot(Protocol):
@@ -11,16 +11,13 @@ class HasSlot(Protocol):
         """The key of its row."""
 
 
-ItemT = TypeVar("ItemT", bound=HasSlot)
-
-
-class ItemKind(Generic[ItemT]):
+class ItemKind[ItemT: HasSlot]:
     """Identifies one kind of item: a key into a session's items, a batch's needs, and the store's tables."""
 
     __slots__ = ()
 
 
-class NamedItems(dict[str, ItemT]):
+class NamedItems[ItemT: HasSlot](dict[str, ItemT]):
     """The items of one kind in a session that the batch refers to, by name, and the batch's changes to them."""
 
     __slots__ = ("added", "removed_slots")

@@ -1,14 +1,12 @@
 """The interface that the rules of each event type implement. The implementations are in the modules `messages`, `facts`, and so on."""
 
 from collections.abc import Iterable
-from typing import Any, ClassVar, Final, Generic, TypeVar
+from typing import Any, ClassVar, Final
 
 from engram.events import Event, SessionCreated
 from engram.projections.state_machine.erasures import Erasure, ErasureKind
 from engram.projections.state_machine.named_items import ItemKind
 from engram.projections.state_machine.state import BatchState, Outcome, SessionState, Verdict
-
-EventT = TypeVar("EventT", bound=Event)
 
 CONFLICT: Final = Verdict(Outcome.CONFLICT, 0)
 DELETED: Final = Verdict(Outcome.DELETED, 0)
@@ -77,7 +75,7 @@ class StagedEntry:
             self.created = created or SessionCreated(session_id=event.session_id, at_ms=event.at_ms)
 
 
-class EventRules(Generic[EventT]):
+class EventRules[EventT: Event]:
     """The rules of one event type, with defaults."""
 
     keeps_refused_entry: ClassVar[bool] = True
@@ -155,7 +153,7 @@ class EventRules(Generic[EventT]):
         return False
 
 
-class DeletionRules(EventRules[EventT]):
+class DeletionRules[EventT: Event](EventRules[EventT]):
     """The rules of an event that deletes one message or item."""
 
     erasure_kind: ErasureKind

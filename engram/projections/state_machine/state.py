@@ -15,7 +15,7 @@ from typing import Any, Final, Literal, NamedTuple
 from engram.events import Event, MessageAppended, MetadataValue, Role, Visibility
 from engram.projections.state_machine.erasures import SESSIONLESS_KINDS, Erasure, ErasureKind
 from engram.projections.state_machine.key_state import KeyState
-from engram.projections.state_machine.named_items import HasSlot, ItemKind, ItemT, NamedItems
+from engram.projections.state_machine.named_items import HasSlot, ItemKind, NamedItems
 from engram.projections.state_machine.summary_coverage import SummaryState
 
 ENTRY_BITS = 20
@@ -59,7 +59,7 @@ class Verdict(NamedTuple):
     """The entry that had the effect: this one if accepted, the original if duplicate; 0 if there is none."""
 
 
-EmbeddingCode = Literal[0, 1, 2]
+type EmbeddingCode = Literal[0, 1, 2]
 """State of a message's embedding, as it is stored."""
 
 EMBEDDING_DONE: Final = 0
@@ -255,7 +255,7 @@ class SessionState:
         self.summaries: SummaryState | None = None
         """None while there are neither summaries nor summary failures."""
 
-    def items(self, kind: ItemKind[ItemT]) -> NamedItems[ItemT]:
+    def items[ItemT: HasSlot](self, kind: ItemKind[ItemT]) -> NamedItems[ItemT]:
         """Return its items of one kind."""
         if kind not in self.items_by_kind:
             self.items_by_kind[kind] = NamedItems()

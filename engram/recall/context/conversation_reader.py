@@ -3,7 +3,7 @@
 import re
 from collections.abc import Callable, Collection, Sequence
 from itertools import takewhile
-from typing import Final, NamedTuple, Protocol, TypeVar
+from typing import Final, NamedTuple, Protocol
 
 from engram.projections.primary.conversation import OPENING_MESSAGES_MAX, QUESTION_LOOKBACK_MESSAGES, Conversation
 from engram.projections.primary.private_exchanges import HasMark
@@ -19,8 +19,6 @@ from engram.recall.context.recent_messages import (
     select_recent_messages,
 )
 from engram.recall.context.request import ContextRequest
-
-T = TypeVar("T")
 
 LOOK_BACK_MESSAGES: Final = 4
 """Messages read before the conversation, tool calls included: if it begins with an answer, the question is among them."""
@@ -64,7 +62,7 @@ class MessageReads(Protocol):
     async def find_ordinals(self, session: SessionRow, end: int, find: OrdinalQuery) -> Sequence[int]:
         """Return the ordinals before `end` that a query lists."""
 
-    async def derive_from_messages(
+    async def derive_from_messages[T](
         self, session: SessionRow, ordinals: range, derive: Callable[[Sequence[MessageRow]], Sequence[T]]
     ) -> Sequence[T]:
         """Return the result of `derive`, one small value for each of the messages at ordinals that were given out."""

@@ -7,7 +7,7 @@ its own guard (`IS_UNREADABLE`).
 
 from collections.abc import Awaitable, Callable, Collection
 from itertools import chain
-from typing import Final, TypeVar
+from typing import Final
 
 from msgspec.structs import replace
 
@@ -17,8 +17,6 @@ from engram.projections.primary.rows import MessageKey, MessageRow, message_key
 from engram.recall.context.packing.response import Context
 from engram.recall.context.request import ContextRequest, QuerySource
 from engram.recall.hits.search_types import SearchHit, SearchResult, StandingMessages
-
-T = TypeVar("T")
 
 ATTEMPTS_MAX: Final = 100
 """Enough to find five faulty messages among a thousand. Those that are still untried then are left out, too."""
@@ -53,7 +51,7 @@ def _identify_question(request: ContextRequest, context: Context) -> dict[str, o
     return {"session_id": request.target, "message_id": question_id}
 
 
-async def skip_faulty_messages(step: Callable[[SearchResult], Awaitable[T]], result: SearchResult) -> T:
+async def skip_faulty_messages[T](step: Callable[[SearchResult], Awaitable[T]], result: SearchResult) -> T:
     """Return what a step makes of a search result, without the messages on which it raises."""
     try:
         return await step(result)
@@ -64,7 +62,7 @@ async def skip_faulty_messages(step: Callable[[SearchResult], Awaitable[T]], res
     return await _add_sound_messages(step, result, outcome)
 
 
-async def _add_sound_messages(step: Callable[[SearchResult], Awaitable[T]], result: SearchResult, outcome: T) -> T:
+async def _add_sound_messages[T](step: Callable[[SearchResult], Awaitable[T]], result: SearchResult, outcome: T) -> T:
     """Return the outcome with all messages that the step takes, found by bisection; `outcome` is that with none."""
     messages = _list_messages(result)
     session_ids = {hit.session.session_key: hit.session.session_id for hit in result.selection.flatten()}

@@ -9,7 +9,7 @@ look-up searches both together. The ranking hides what stays with a team.
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from datetime import UTC, tzinfo
 from operator import attrgetter
-from typing import NamedTuple, Protocol, TypeAlias, TypeVar
+from typing import NamedTuple, Protocol
 
 from msgspec.structs import replace
 
@@ -39,9 +39,7 @@ from engram.recall.text.times.offsets import infer_utc_offset_min, weigh_request
 from engram.session_ids import home_session_id, is_client_session, is_home_session
 from engram.util.time_zones import make_fixed_zone
 
-T = TypeVar("T")
-
-KnownSessions: TypeAlias = Sequence[SessionRow] | None
+type KnownSessions = Sequence[SessionRow] | None
 """All sessions of a user that the key may see, if they were already read: then looking among them saves a query."""
 
 
@@ -77,12 +75,12 @@ class ContextReads(MessageReads, ConversationReads, Protocol):
     async def scope_sessions(self, tenant: str, reach: SessionRestriction) -> Sequence[SessionRow]:
         """Return the sessions within `reach`, or a WideScope if they are many."""
 
-    async def derive_from_records(
+    async def derive_from_records[T](
         self, session: SessionRow, collection: str, derive: Callable[[Sequence[RecordRow]], T]
     ) -> T:
         """Return the result of calling `derive` with a session's records of one collection."""
 
-    async def derive_from_notes(self, owner: NoteOwner, derive: Callable[[Sequence[NoteRow]], T]) -> T | None:
+    async def derive_from_notes[T](self, owner: NoteOwner, derive: Callable[[Sequence[NoteRow]], T]) -> T | None:
         """Return the result of calling `derive` with the notes of an owner; None if there are none."""
 
 
@@ -137,7 +135,7 @@ class ContextSources(NamedTuple):
     shared: Mapping[str, SharedMemory] = {}
     """By their users: those whose sessions are in `scope` and `file_sessions`."""
 
-    def add_shared(self, shared: Mapping[str, SharedMemory]) -> "ContextSources":
+    def add_shared(self, shared: Mapping[str, SharedMemory]) -> ContextSources:
         """Return the sources with the messages and files of shared memories."""
         if not shared:
             return self
@@ -147,7 +145,7 @@ class ContextSources(NamedTuple):
             shared=shared,
         )
 
-    def switch_to_shared(self, shared: Mapping[str, SharedMemory]) -> "ContextSources":
+    def switch_to_shared(self, shared: Mapping[str, SharedMemory]) -> ContextSources:
         """Return the same conversation with shared memories in place of the user's own."""
         empty = self._replace(scope=(), home=None, user_sessions=(), own_session_keys=(), note_owner=None)
         return empty._replace(facts=(), user_facts={}, file_sessions=()).add_shared(shared)
@@ -192,7 +190,7 @@ class ContextInputs(NamedTuple):
     """`ENGRAM_MASK_CODES`."""
     whole: WholeMemories = WholeMemories()
 
-    def switch_to_shared(self, shared: Mapping[str, SharedMemory]) -> "ContextInputs":
+    def switch_to_shared(self, shared: Mapping[str, SharedMemory]) -> ContextInputs:
         """Return the same question for shared memories alone. Their guesses get half as much as the user's own."""
         return self._replace(
             request=self.request._replace(include_summaries=False),

@@ -2,13 +2,13 @@
 
 import operator
 from collections.abc import Callable, Mapping, Sequence
-from typing import Any, Final, Literal, TypeAlias
+from typing import Any, Final, Literal
 
 from engram.recall.documents.json_paths import Path, select_at_path
 from engram.recall.documents.read_budget import ReadBudget
 from engram.recall.ranking.filters import AllOf, AnyOf, Negation
 
-ComparisonOperator = Literal["eq", "ne", "gt", "gte", "lt", "lte", "in", "contains", "icontains"]
+type ComparisonOperator = Literal["eq", "ne", "gt", "gte", "lt", "lte", "in", "contains", "icontains"]
 
 CHARACTERS_PER_STEP: Final = 512
 """Characters of a substring search that count as one step of the read budget."""
@@ -41,7 +41,7 @@ class PathComparison:
         return (isinstance(value, bool), value) in self._scalars
 
 
-DocumentCondition: TypeAlias = (
+type DocumentCondition = (
     PathComparison | AllOf["DocumentCondition"] | AnyOf["DocumentCondition"] | Negation["DocumentCondition"]
 )
 

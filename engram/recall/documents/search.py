@@ -54,7 +54,7 @@ CACHE_SHARE: Final = 4
 SMALL_DOCUMENTS, SMALL_NAMESPACES, SMALL_QUERY_CHARACTERS = 2_048, 16, 400
 """A search within these limits is ranked on the event loop: the way to the thread and back would cost more."""
 
-RankFunction = Callable[..., Sequence[RankedDocument]]
+type RankFunction = Callable[..., Sequence[RankedDocument]]
 """Ranks the documents of some indexes for the query of a search."""
 
 _OTHER_FIELDS: Final = " " * 200

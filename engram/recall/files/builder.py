@@ -7,7 +7,7 @@ import asyncio
 import logging
 from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
 from functools import partial
-from typing import Final, TypeAlias
+from typing import Final
 
 from engram.errors import EngramError
 from engram.files.records import parse_file
@@ -44,7 +44,7 @@ BATCH_BYTES: Final = 512 * 1024
 SAVES_MAX: Final = 256
 """Batches that may wait to be saved. Further ones are not saved, but built again when needed."""
 
-SaveCallback: TypeAlias = Callable[[Sequence[FileIndexBlob]], Awaitable[None]]
+type SaveCallback = Callable[[Sequence[FileIndexBlob]], Awaitable[None]]
 
 _log = logging.getLogger(__name__)
 

@@ -10,7 +10,7 @@ from engram.inference.pretrained.sentence_model import MINILM_NAME, MULTILINGUAL
 from engram.recall.files.index import PassageBlock
 from engram.recall.index.vectors import Similarities
 
-Relevance = Literal["related", "uncertain", "unrelated"]
+type Relevance = Literal["related", "uncertain", "unrelated"]
 Flags = npt.NDArray[np.bool_]
 
 GUESSES_TOKENS_MAX: Final = 500

@@ -375,7 +375,7 @@ def _score_passages(
     shared = np.bincount(postings.rows, weights[postings.slots], minlength=size)
     words = COVERAGE_WEIGHT * shared / max(weights.sum(), 1.0) + RARITY_WEIGHT * np.minimum(shared, RARITY_MAX)
     fits = cosines + words + _compute_file_fits(cosines, file_sizes).repeat(file_sizes)
-    is_about_files = fits[top_k_positions(ranks, LEADING)].max() >= LEADING_FIT_MIN
+    is_about_files = float(fits[top_k_positions(ranks, LEADING)].max()) >= LEADING_FIT_MIN
     word_shares = bm25 / (term_idf.sum() or 1.0)
     has_better_model, judgement = False, None
     if vectors_of is not None:
@@ -385,7 +385,7 @@ def _score_passages(
         similarities = compute_dense_similarities(model_indexes, vectors_of(word_idf), size)
         _, meanings = fuse_scores(bm25, similarities, (0.0, 1.0))
         if has_better_model:
-            has_words = is_about_files or len(exact.rows) > 0 or word_shares.max() >= LITERAL_SHARE_MIN
+            has_words = is_about_files or len(exact.rows) > 0 or float(word_shares.max()) >= LITERAL_SHARE_MIN
             judgement = _judge(blocks, file_sizes, vectors_of, has_words=has_words)
     broad_ranks = _rank_broadly(meanings, cosines, word_shares, judgement) - BROAD_SIZE_WEIGHT * size_penalties
     broad_ranks += compute_identifier_lift(exact, broad_ranks, question, IDENTIFIER_MARGIN)

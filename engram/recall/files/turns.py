@@ -4,20 +4,19 @@ import asyncio
 from collections.abc import Generator
 from concurrent.futures import Future, InvalidStateError, ThreadPoolExecutor
 from contextlib import suppress
-from typing import Final, TypeVar
+from typing import Final
 
 from engram.util.clock import SystemClock
 
 TURN_S: Final = 0.01
 """A computation takes steps for so long, and then waits until all others have had their turn."""
 
-Result = TypeVar("Result")
 
-Steps = Generator[None, None, Result]
+type Steps[Result] = Generator[None, None, Result]
 """A computation that yields between its steps."""
 
 
-def finish_steps(steps: Steps[Result]) -> Result:
+def finish_steps[Result](steps: Steps[Result]) -> Result:
     """Run a computation to its end in the calling thread, and return its result."""
     try:
         while True:
@@ -38,13 +37,13 @@ class RoundRobinThread:
         """End the thread after its current turn. Cancel the callers of `run` first. Does not block the loop."""
         self._executor.shutdown(wait=False, cancel_futures=True)
 
-    async def run(self, steps: Steps[Result]) -> Result:
+    async def run[Result](self, steps: Steps[Result]) -> Result:
         """Return the result of a computation. If the caller is cancelled, it gets no further turn."""
         result: Future[Result] = Future()
         self._executor.submit(self._take_turn, steps, result)
         return await asyncio.wrap_future(result)
 
-    def _take_turn(self, steps: Steps[Result], result: Future[Result]) -> None:
+    def _take_turn[Result](self, steps: Steps[Result], result: Future[Result]) -> None:
         until_s = self._clock.monotonic_s() + TURN_S
         with suppress(InvalidStateError):  # it was cancelled during this turn
             try:

@@ -12,7 +12,7 @@ from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
-from typing import Final, NamedTuple, TypeAlias
+from typing import Final, NamedTuple
 from weakref import WeakValueDictionary
 
 import numpy as np
@@ -66,10 +66,10 @@ PERSIST_ROWS_MIN = 32
 """If a search had to fold at least so many messages into an index that was not in memory, the index is stored for the next one.
 For a segment, so is one that has doubled."""
 
-PersistCallback: TypeAlias = Callable[[int, RecallBlob], Awaitable[None]]
+type PersistCallback = Callable[[int, RecallBlob], Awaitable[None]]
 """Takes a session's key and its index, to be stored in the background."""
 
-PausePolicy: TypeAlias = Callable[[float], float]
+type PausePolicy = Callable[[float], float]
 """Returns how many seconds to pause after work that took the given seconds."""
 
 _log = logging.getLogger(__name__)
@@ -95,7 +95,7 @@ class IndexCursors(NamedTuple):
             and self.deletions >= session.deletions
         )
 
-    def advance(self, session: SessionRow, delta: RecallDelta) -> "IndexCursors":
+    def advance(self, session: SessionRow, delta: RecallDelta) -> IndexCursors:
         """Return the cursors after the last delta, which was read later than the session row."""
         next_ordinal = delta.messages[-1].ordinal + 1 if delta.messages else self.next_ordinal
         return IndexCursors(
@@ -115,7 +115,7 @@ class CachedIndex:
     """How often deleted messages were removed since the last search."""
 
 
-_Page: TypeAlias = list[tuple[SessionRow, CachedIndex]]
+type _Page = list[tuple[SessionRow, CachedIndex]]
 
 
 class _IndexLoad:

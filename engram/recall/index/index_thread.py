@@ -9,10 +9,7 @@ from collections import deque
 from collections.abc import Callable, Collection
 from concurrent.futures import Future, ThreadPoolExecutor
 from functools import partial
-from typing import Any, NamedTuple, ParamSpec, TypeVar
-
-P = ParamSpec("P")
-T = TypeVar("T")
+from typing import Any, NamedTuple
 
 
 class _SubmittedJob(NamedTuple):
@@ -34,7 +31,9 @@ class IndexThread:
         """End the thread after its current work; queued work is cancelled. Does not block the loop."""
         self._thread.shutdown(wait=False, cancel_futures=True)
 
-    async def run(self, sessions: Collection[int], function: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> T:
+    async def run[**P, T](
+        self, sessions: Collection[int], function: Callable[P, T], *args: P.args, **kwargs: P.kwargs
+    ) -> T:
         """Call `function`, which touches the indexes of `sessions`, in the thread."""
         future = self._thread.submit(partial(function, *args, **kwargs))
         self._jobs.append(_SubmittedJob(future, frozenset(sessions)))
@@ -43,7 +42,7 @@ class IndexThread:
         finally:
             self._discard_finished_jobs()
 
-    async def run_inline_if_idle(
+    async def run_inline_if_idle[**P, T](
         self, sessions: Collection[int], function: Callable[P, T], *args: P.args, **kwargs: P.kwargs
     ) -> T:
         """Call `function`, which takes a millisecond or two: inline, unless the thread has work on one of `sessions`."""

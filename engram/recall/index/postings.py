@@ -5,7 +5,7 @@ row. So one term's rows are its sealed ones followed by its tail's.
 """
 
 from collections.abc import Iterator, Sequence
-from typing import Generic, NamedTuple, TypeVar
+from typing import NamedTuple
 
 import numpy as np
 import numpy.typing as npt
@@ -16,10 +16,8 @@ HEADROOM = 8
 ROWS_MIN = 16
 """Rows that a column grows by at least."""
 
-T = TypeVar("T", bound=np.generic)
 
-
-class GrowableArray(Generic[T]):
+class GrowableArray[T: np.generic]:
     """A one- or two-dimensional array that grows at its end. Starts as a view of `data`, which it never writes to."""
 
     __slots__ = ("_data", "_owned", "array")

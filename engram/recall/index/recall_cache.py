@@ -4,7 +4,7 @@ import asyncio
 from collections import deque
 from collections.abc import Callable, Collection, Hashable, Iterable, Sequence
 from contextlib import suppress
-from typing import Any, Final, Generic, TypeVar
+from typing import Any, Final
 from weakref import WeakValueDictionary
 
 from engram.recall.text.text_cache import TEXT_CACHES
@@ -13,15 +13,12 @@ from engram.util.lru import LRU
 FORGET_TIMEOUT_S: Final = 2.0
 """Values from which deleted data cannot be removed within this time are dropped: the deleting request is waiting."""
 
-Key = TypeVar("Key", bound=Hashable)
-Value = TypeVar("Value")
-
 
 class Build:
     """Taken before the data for a value is read. A deletion revokes it, and the value is then not cached."""
 
 
-class RecallCache(Generic[Key, Value]):
+class RecallCache[Key: Hashable, Value]:
     """Values that are derived from sessions, up to a size in bytes. Subclasses build them, and may remove deleted data from them."""
 
     def __init__(self, cache_bytes_max: int) -> None:
@@ -68,9 +65,9 @@ class RecallCache(Generic[Key, Value]):
             for key in pending:
                 self._drop(key)
 
-    def _share_room(self, other: "RecallCache[Any, Any]") -> None:
+    def _share_room(self, other: RecallCache[Any, Any]) -> None:
         """Keep the values among those of another cache, whose keys are of another type, under one limit."""
-        self._values = other._values  # noqa: SLF001 - of the same class
+        self._values = other._values
 
     def _compute_size_limit(self, cache_bytes_max: int) -> int:
         """Return this cache's limit, given the process's part of ENGRAM_RECALL_CACHE_MB."""
@@ -114,7 +111,7 @@ class RecallCache(Generic[Key, Value]):
         self._drop(key)
 
 
-class SessionCache(RecallCache[int, Value]):
+class SessionCache[Value](RecallCache[int, Value]):
     """One value for each session, by its key."""
 
     def _find_keys(self, session_keys: Collection[int]) -> Iterable[int]:

@@ -62,7 +62,7 @@ class MessageVectors:
         """Memory held."""
         return 1_000 + 100 * len(self.ends) + sum(array.nbytes for array in self._table)
 
-    def extend(self, rows: Sequence[tuple[int, int, int, bytes]]) -> "MessageVectors":
+    def extend(self, rows: Sequence[tuple[int, int, int, bytes]]) -> MessageVectors:
         """Return these and those of further messages, given by session key, ordinal, log index and vectors."""
         table = _parse_rows(rows)
         if self.ends:
@@ -72,7 +72,7 @@ class MessageVectors:
             table = _VectorTable._make(array[order] for array in table)
         return MessageVectors(table)
 
-    def as_of(self, horizon: int) -> "MessageVectors":
+    def as_of(self, horizon: int) -> MessageVectors:
         """Return those that were recorded up to a log index."""
         if self.log_index <= horizon:
             return self

@@ -22,7 +22,7 @@ _PREFIX = struct.Struct("<4sII4x")
 _LENGTH = struct.Struct("<Q")
 _ALIGNMENT = 8
 
-Arrays = Mapping[str, npt.NDArray[Any]]
+type Arrays = Mapping[str, npt.NDArray[Any]]
 
 
 class BlobError(ValueError):

@@ -44,7 +44,7 @@ class QuantizedVectors(NamedTuple):
     owners: Uint32s
     """The row that each vector belongs to, ascending."""
 
-    def cut(self, start: int, end: int) -> "QuantizedVectors":
+    def cut(self, start: int, end: int) -> QuantizedVectors:
         """Return those of the rows from `start` up to `end`, with the rows counted from there."""
         first, last = self.owners.searchsorted([start, end])
         owners = self.owners[first:last] - np.uint32(start)
@@ -79,7 +79,7 @@ class RowVectors:
         self._load_arrays(chunks)
 
     @classmethod
-    def empty(cls, dimension: int) -> "RowVectors":
+    def empty(cls, dimension: int) -> RowVectors:
         """Return an empty set of vectors."""
         return cls(empty_vectors(dimension))
 

@@ -58,7 +58,7 @@ class Item:
     """Set if it is a part of a conversation."""
     call_ids: Collection[str] = ()
     """The tool calls that it makes or answers."""
-    erased_with: Sequence["Item"] = ()
+    erased_with: Sequence[Item] = ()
     """The messages that it was made from: it is erased with any of them."""
     labels: str = ""
     """A line for each field of a message's metadata and data. Apps repeat them on every message, so they are no part of what was said."""
@@ -137,7 +137,7 @@ def build_mem0_item(session: SessionRow, row: RecordRow) -> Item | None:
 def _decode_json(text: str) -> object:
     try:
         return msgspec.json.decode(text) if text.startswith(("{", "[")) else None
-    except (msgspec.MsgspecError, RecursionError):
+    except msgspec.MsgspecError, RecursionError:
         return None
 
 

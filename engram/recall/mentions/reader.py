@@ -91,14 +91,14 @@ async def _read_items(reads: PrimaryReads, session: SessionRow, check_cancelled:
         check_cancelled()
         keys = [(key, row[0]) for row in rows if row[-1] is None or row[-1].startswith(("{", "["))]
         whole_rows = await reads.run_query(partial(messages_at, keys=keys)) if keys else []
-        messages += await asyncio.to_thread(list[Item], _build_message_items(session, rows, whole_rows))
+        messages += await asyncio.to_thread(list, _build_message_items(session, rows, whole_rows))
         ordinals += [row[0] for row in rows]
     items = [build_session_item(session), *messages]
     if session.fact_count:
         items += [Item(build_ref(session, row), session, row.fact_id, row.text) for row in await reads.facts(key)]
     if session.record_count:
         records = await reads.record_rows(key, limit=NO_LIMIT)
-        items += await asyncio.to_thread(list[Item], _build_record_items(session, records, messages))
+        items += await asyncio.to_thread(list, _build_record_items(session, records, messages))
     for row in await reads.summaries(key, limit=NO_LIMIT) if session.summary_count else ():
         covered = messages[bisect_left(ordinals, row.first_ordinal) : bisect_right(ordinals, row.last_ordinal)]
         items.append(Item(build_ref(session, row), session, row.summary_id, row.text, erased_with=covered))

@@ -59,7 +59,7 @@ _POSSESSIVES: Final = frozenset({"my", "our", "your"})
 _UNSPACED_POSSESSIVE: Final = re.compile(r"^(?:[我你他她]们?的?|[私僕俺]の|[내제] )|(?<=\w)[的の](?=\w)")
 _ENGLISH_INFLECTION: Final = re.compile(r"[ey]?|i?e?[sd]|.?(?:ing|ed)")
 
-Fit = Literal["same", "similar"]
+type Fit = Literal["same", "similar"]
 
 
 class SubjectWord(NamedTuple):
@@ -276,7 +276,7 @@ class _WordFits:
 
 def _compare_forms(one: str, other: str, *, has_same_stem: bool, is_english: bool) -> Fit | None:
     """Compare two words that begin alike. Stems alone would join "universe" and "university", or "hermana" and "hermano"."""
-    root_length = sum(takewhile(bool, map(eq, one, other)))
+    root_length = sum(takewhile(bool, map(eq, one, other, strict=False)))
     endings = one[root_length:], other[root_length:]
     if {ending.removesuffix("s") for ending in endings} in ({"a", "o"}, {"", "o"}):
         return None

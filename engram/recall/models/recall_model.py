@@ -185,7 +185,7 @@ class RecallModels(RecallCache[_CacheKey, MessageVectors]):
             ends = [
                 each.ends.get(row.session_key, 0) for each, group in zip(visible, groups, strict=True) for row in group
             ]
-            read_ends = list(map(max, read_ends, ends))
+            read_ends = list(map(max, read_ends, ends, strict=False))
         best = max(candidates, key=lambda each: each.message_count)
         is_read = await self._count_messages(sessions, read_ends) >= COVERAGE_MIN * total
         return best if is_read and best.groups else None

@@ -19,7 +19,7 @@ OWNER_TOKENS_MIN: Final = 2_000
 USERS_MAX: Final = 20_000
 """Further users get their vectors at once, until their next prompt."""
 
-DemandListener = Callable[[Owner, int], None]
+type DemandListener = Callable[[Owner, int], None]
 
 
 class VectorDemand:

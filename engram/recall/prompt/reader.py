@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Iterable, Sequence
 from functools import partial
-from typing import Final, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
@@ -43,8 +43,6 @@ from engram.recall.prompt.window.cut import (
 from engram.recall.prompt.window.packing import WindowPacker
 from engram.recall.prompt.window.pins import choose_pins, read_pin_candidates
 from engram.session_ids import is_default_session
-
-T = TypeVar("T")
 
 STEPS_PER_MESSAGE: Final = 2
 """Laying out so many steps takes as long as packing a message."""
@@ -276,7 +274,7 @@ class _PromptReader(NamedTuple):
     async def _read_messages(self, ordinals: Iterable[int]) -> list[MessageRow]:
         return await self.turns.loader.reads.messages_at([(self._session.session_key, each) for each in ordinals])
 
-    async def _run(self, pack: Callable[[], T]) -> T:
+    async def _run[T](self, pack: Callable[[], T]) -> T:
         reply_count = len(self.turn.replies) if self.turn.is_complete else 0
         return await run_packing(pack, self.request.max_tokens, len(self.chat.messages) + reply_count)
 

@@ -7,7 +7,7 @@ rows: so every message that fits can be found, however low its rank would be wit
 import operator
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Any, Final, Generic, Literal, NamedTuple, TypeAlias, TypeVar
+from typing import Any, Final, Literal, NamedTuple
 
 import numpy as np
 import numpy.typing as npt
@@ -19,8 +19,6 @@ from engram.recall.index.session import IndexRows
 Operator = Literal["eq", "gt", "gte", "lt", "lte", "in", "contains"]
 Booleans = npt.NDArray[np.bool_]
 
-PartT_co = TypeVar("PartT_co", covariant=True)
-"""What `AllOf`, `AnyOf` and `Negation` combine: conditions on messages here, and on JSON values in the filters of documents."""
 
 METADATA_PREFIX: Final = "metadata."
 SESSION_FIELDS: Final = ("agent_id", "user_id", "session_id")
@@ -50,27 +48,27 @@ class Comparison:
 
 
 @dataclass(frozen=True, slots=True)
-class AllOf(Generic[PartT_co]):
+class AllOf[PartT]:
     """Every part must hold."""
 
-    parts: Sequence[PartT_co]
+    parts: Sequence[PartT]
 
 
 @dataclass(frozen=True, slots=True)
-class AnyOf(Generic[PartT_co]):
+class AnyOf[PartT]:
     """At least one part must hold."""
 
-    parts: Sequence[PartT_co]
+    parts: Sequence[PartT]
 
 
 @dataclass(frozen=True, slots=True)
-class Negation(Generic[PartT_co]):
+class Negation[PartT]:
     """The part must not hold."""
 
-    part: PartT_co
+    part: PartT
 
 
-Condition: TypeAlias = Comparison | AllOf["Condition"] | AnyOf["Condition"] | Negation["Condition"]
+type Condition = Comparison | AllOf[Condition] | AnyOf[Condition] | Negation[Condition]
 
 
 class MessageLabels(NamedTuple):

@@ -39,7 +39,7 @@ class Population(NamedTuple):
         episode_shares = np.bincount(postings.slots[firsts], weights[firsts], term_count) / np.maximum(row_counts, 1)
         for word in slot_by_word.keys() & self.word_counts.keys():
             row_counts[slot_by_word[word]] = self.word_counts[word]
-        row_total = max(self.row_weights.sum(), row_counts.max(initial=0))
+        row_total = float(max(self.row_weights.sum(), row_counts.max(initial=0)))
         episode_total = row_total * len(rows.episode_lengths) / len(rows.lengths)
         if rows.row_weights is not None:  # an episode of actions has far more rows than a chat
             episode_total = row_total * np.average(

@@ -81,7 +81,7 @@ async def request_logits(
     try:
         async with asyncio.timeout(TIMEOUT_S):
             return await reranker.logits(query, await asyncio.to_thread(build_passages))
-    except (UnavailableError, TimeoutError):
+    except UnavailableError, TimeoutError:
         _log.warning("the reranker is overloaded: hits keep their order", extra={"limit_s": TIMEOUT_S})
         return None
 

@@ -93,9 +93,9 @@ class ScopeFrame:
     """Comparable only within a session."""
     sizes: Sequence[int]
     """Rows of each session."""
-    _member_views: dict[tuple[bool, ...], "ScopeFrame"] = field(default_factory=dict, init=False)
+    _member_views: dict[tuple[bool, ...], ScopeFrame] = field(default_factory=dict, init=False)
 
-    def view_as_member(self, is_shared: tuple[bool, ...]) -> "ScopeFrame":
+    def view_as_member(self, is_shared: tuple[bool, ...]) -> ScopeFrame:
         """Return the frame without a trace of what stays with a team, given which sessions are shared.
 
         That is their system messages, and what is private or off the record. Those rows keep their places, and are
@@ -109,7 +109,7 @@ class ScopeFrame:
             self._member_views[is_shared] = self._blank_rows(is_hidden)
         return self._member_views[is_shared]
 
-    def _blank_rows(self, is_hidden: Booleans) -> "ScopeFrame":
+    def _blank_rows(self, is_hidden: Booleans) -> ScopeFrame:
         lengths = self.lengths * ~is_hidden
         is_reply = self.turns.is_reply & ~is_hidden & ~np.roll(is_hidden, 1)
         return replace(

@@ -58,7 +58,7 @@ class KeyIndex:
     All keys of a message share one vector: with one for each, more messages are near a query by chance.
     """
 
-    def __init__(self, keys: MessageKeys, embedder: LocalEmbedder, previous: "KeyIndex | None") -> None:
+    def __init__(self, keys: MessageKeys, embedder: LocalEmbedder, previous: KeyIndex | None) -> None:
         """Texts that `previous` has are not indexed again."""
         texts = [" ".join(key.text for key in of_message) for of_message in keys.by_message.values()]
         existing = {} if previous is None else previous._by_hash  # noqa: SLF001 - of the same class
@@ -80,7 +80,7 @@ class KeyIndex:
         self.model_vectors: Mapping[EmbeddingSpace, Floats] = {}
         """Like `vectors`, by the node's embedder."""
 
-    def with_model_vectors(self, space: EmbeddingSpace, vectors: Floats) -> "KeyIndex":
+    def with_model_vectors(self, space: EmbeddingSpace, vectors: Floats) -> KeyIndex:
         """Return a copy that compares messages of `space` by these vectors, one for each message."""
         index = copy(self)
         index.model_vectors = {space: vectors}

@@ -13,7 +13,7 @@ from datetime import tzinfo
 from functools import partial
 from itertools import chain, groupby
 from operator import attrgetter
-from typing import Any, Final, NamedTuple, TypeVar
+from typing import Any, Final, NamedTuple
 
 from msgspec.structs import replace
 
@@ -113,8 +113,6 @@ first, to keep the thread of the indexes free for other searches."""
 
 INLINE_CHARACTERS_MAX: Final = 32_000
 """Calls of this length are described and counted in some milliseconds."""
-
-T = TypeVar("T")
 
 
 class SearchedPast(NamedTuple):
@@ -728,7 +726,7 @@ def _list_sessions(parts: Sequence[ScopePart]) -> list[SessionRow]:
     return list(chain.from_iterable(part.sessions for part in parts))
 
 
-async def _run_on_texts(function: Callable[[], T], messages: Sequence[MessageRow]) -> T:
+async def _run_on_texts[T](function: Callable[[], T], messages: Sequence[MessageRow]) -> T:
     """Call a function that describes these messages; in a thread, if they may have long calls."""
     if sum([len(message.original or "") for message in messages]) <= INLINE_CHARACTERS_MAX:
         return function()

@@ -1,7 +1,7 @@
 """Text analysis for indexes and queries, by rules and word lists. Pure.
 
 * `terms` turns text into words, stems and 32-bit hashes. `languages` and `alphabets` detect the language and choose the stemmer (Snowball,
-  `python_stemmer`, `slavic_stemmers`); `confusables` normalizes look-alike letters.
+  `slavic_stemmers`); `confusables` normalizes look-alike letters.
 * `term_weights` weights the parts of a message, `identifiers` gives versions, paths and the like terms of their own, and `word_rarity`
   estimates how informative a word is.
 * `times` finds the times that a query names, and `date_words` tells which messages mention one.

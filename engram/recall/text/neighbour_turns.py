@@ -10,7 +10,7 @@ the role `user` and directly follows another person in its episode. Speakers are
 """
 
 from collections.abc import Iterator
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 import numpy as np
 import numpy.typing as npt
@@ -24,7 +24,6 @@ TURNS_SHARE = 0.4
 Floats = npt.NDArray[np.floating]
 Numbers = npt.NDArray[np.integer]
 Booleans = npt.NDArray[np.bool_]
-Number = TypeVar("Number", np.uint8, np.uint32, np.floating)
 
 
 class TalkTurns(NamedTuple):
@@ -55,7 +54,9 @@ def measure_talk(is_reply: Booleans, lengths: npt.NDArray[np.uint32]) -> TalkTur
     return TalkTurns(is_reply, sum_with_neighbours(counts, is_reply), sum_with_neighbours(lengths, is_reply))
 
 
-def sum_with_neighbours(values: npt.NDArray[Number], is_reply: Booleans) -> npt.NDArray[Number]:
+def sum_with_neighbours[Number: (np.uint8, np.uint32, np.floating)](
+    values: npt.NDArray[Number], is_reply: Booleans
+) -> npt.NDArray[Number]:
     """Return for each row the sum of its value and those of the turns around it."""
     total = values.copy()
     for distance, in_same_talk in _iter_same_talk_by_distance(is_reply):

@@ -18,6 +18,8 @@ from itertools import pairwise
 from typing import NamedTuple
 from zlib import crc32
 
+from Stemmer import Stemmer  # type: ignore[import-not-found]
+
 from engram.inference import clitics
 from engram.recall.text import alphabets, slavic_stemmers
 from engram.recall.text.confusables import normalize_confusables
@@ -30,11 +32,6 @@ from engram.recall.text.languages import (
     detect_language,
 )
 from engram.util.clock import DAY_MS, EPOCH
-
-try:
-    from Stemmer import Stemmer  # type: ignore[import-not-found]
-except ImportError:  # it has no wheel for Python 3.15
-    from engram.recall.text.python_stemmer import Stemmer
 
 _STOP_WORDS = (
     "a an the and or of to in on at for with is are was were be been it its this that i you he she they we my your his "

@@ -13,10 +13,7 @@ from contextvars import ContextVar
 from dataclasses import dataclass
 from functools import wraps
 from operator import attrgetter
-from typing import Any, Final, NamedTuple, ParamSpec, TypeVar, cast
-
-P = ParamSpec("P")
-T = TypeVar("T")
+from typing import Any, Final, NamedTuple, cast
 
 CACHE_SHARE: Final = 8
 """The limit of recall index memory divided by this is their limit, ..."""
@@ -54,7 +51,7 @@ class _Group:
 class _Table(dict[Any, Any]):
     """The results of one function."""
 
-    def __init__(self, compute: Callable[[Any], Any], caches: "TextCaches") -> None:
+    def __init__(self, compute: Callable[[Any], Any], caches: TextCaches) -> None:
         self._compute = compute
         self._caches = caches
         self._groups: dict[frozenset[int] | None, _Group] = {}
@@ -162,7 +159,7 @@ def enter_text_scope(scope: TextScope) -> Iterator[None]:
         _scope.reset(token)
 
 
-def cache_by_text(function: Callable[P, T]) -> Callable[P, T]:
+def cache_by_text[**P, T](function: Callable[P, T]) -> Callable[P, T]:
     """Cache a function whose positional arguments are texts. Its results must not be changed, nor be nested collections."""
     compute: Callable[..., T] = function
     if len(inspect.signature(function).parameters) == 1:

@@ -10,7 +10,7 @@ from typing import Final
 from engram.inference.lexicon import DETECTION_CHARACTERS, find_letter_runs, get_lexicon
 from engram.recall.text.terms import UNSPACED
 
-Meanings = Sequence[str]
+type Meanings = Sequence[str]
 
 _NON_LATIN_LETTER: Final = re.compile(r"[^\W\d\x00-\u036f\u1e00-\u1eff\u2000-\u2bff]")
 _ACCENTED_LETTER: Final = re.compile("[À-ÖØ-öø-\u024f]")

@@ -80,7 +80,7 @@ class BatchResult(NamedTuple):
     refused: list[RefusedText]
     outage: EmbedderError | None
 
-    def merge(self, later: "BatchResult") -> "BatchResult":
+    def merge(self, later: BatchResult) -> BatchResult:
         """Return both results as one."""
         return BatchResult(self.embedded + later.embedded, self.refused + later.refused, later.outage)
 

@@ -189,7 +189,7 @@ class EmbedderSwitcher:
         async with self._switch_lock:
             try:
                 await self.check_can_switch(embedder_space(target))
-            except (ConflictError, NotReadyError):
+            except ConflictError, NotReadyError:
                 await self._factory.close(target)
                 raise
             previous = self.target
@@ -198,7 +198,7 @@ class EmbedderSwitcher:
             try:
                 await self._idle.wait()
                 await self._create_reembedder(target).reembed_first_batch()
-            except (UnavailableError, TimedOutError):
+            except UnavailableError, TimedOutError:
                 await self._factory.save_override(embedder_space(previous))
                 await self._set_target(previous)
                 raise

@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass
 from functools import partial
-from typing import Final, TypeVar
+from typing import Final
 
 from engram.events import RecallModelName
 from engram.projections.primary import recall_vectors
@@ -25,9 +25,6 @@ OWNERS_MAX: Final = 10_000
 REVIEW_GROWTH: Final = 1 / 8
 REVIEW_TEXTS_MAX: Final = 256
 """An owner's model is chosen again when their history has grown by this share, or by so many texts: it may have been erased."""
-
-KeyT = TypeVar("KeyT")
-ValueT = TypeVar("ValueT")
 
 
 class _TurnQueue:
@@ -223,7 +220,7 @@ class RecallBacklog:
                 choice.texts_until_review -= added_count
 
 
-def _rotate(queue: dict[KeyT, ValueT]) -> tuple[KeyT, ValueT]:
+def _rotate[KeyT, ValueT](queue: dict[KeyT, ValueT]) -> tuple[KeyT, ValueT]:
     """Move the first item to the end, and return it."""
     key = next(iter(queue))
     queue[key] = queue.pop(key)

@@ -41,7 +41,7 @@ PASS_PASSAGES: Final = 256
 BATCH_TEXTS: Final = 16
 """New messages wait for one batch: less than a second of MiniLM."""
 
-_PlacedText = tuple[TextPlace, str]
+type _PlacedText = tuple[TextPlace, str]
 
 _log = logging.getLogger(__name__)
 

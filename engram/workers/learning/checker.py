@@ -17,7 +17,7 @@ PAUSE_MAX_S: Final = 60.0
 PAUSES_MAX: Final = 10
 """In a row, without a finished case: five minutes."""
 
-Complete = Callable[[ChatRequest], Awaitable[str]]
+type Complete = Callable[[ChatRequest], Awaitable[str]]
 """Returns a model's answer, or raises an EngramError."""
 
 

@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 from engram.learning.prompt import BATCH_MESSAGES_MAX
 from engram.projections.primary.note_queries import NewMessage
 
-OwnerKey = tuple[str, int]
+type OwnerKey = tuple[str, int]
 """A tenant, and a user's hash or else a session's key. Batches of one owner are read in turn, as each needs the notes before it."""
 
 

@@ -2,13 +2,13 @@
 
 from engram.commands import put_records
 from engram.events import record_name
-from engram.learning.state import STATE_COLLECTION, StateRecord, StateT, build_state_draft, decode_state
+from engram.learning.state import STATE_COLLECTION, StateRecord, build_state_draft, decode_state
 from engram.projections.primary.reads import PrimaryReads
 from engram.session_ids import LEARNING_SESSION_ID
 from engram.writes.recorder import Recorder
 
 
-async def read_state(reads: PrimaryReads, tenant: str, kind: type[StateT]) -> StateT:
+async def read_state[StateT: StateRecord](reads: PrimaryReads, tenant: str, kind: type[StateT]) -> StateT:
     """Return a tenant's record of a kind; its defaults if there is none."""
     session = await reads.session(LEARNING_SESSION_ID, tenant)
     name = record_name(STATE_COLLECTION, kind.KEY)

@@ -125,7 +125,7 @@ class Cluster:
         node = self.nodes[node_id]
         try:
             move(node.raw)
-        except (ProposalDroppedError, MessageRefusedError):
+        except ProposalDroppedError, MessageRefusedError:
             return False
         finally:
             self._look(node)

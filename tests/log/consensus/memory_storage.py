@@ -104,7 +104,7 @@ class MemoryStorage:
         term = self.term(index)
         self._entries[: index - offset + 1] = [Entry(term, index)]
 
-    def copy(self) -> "MemoryStorage":
+    def copy(self) -> MemoryStorage:
         """Return an independent copy of the log: what a simulated disk holds after a crash."""
         other = MemoryStorage()
         other._hard_state, other._snapshot, other._entries = self._hard_state, self._snapshot, self._entries.copy()

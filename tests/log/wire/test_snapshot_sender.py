@@ -250,7 +250,7 @@ async def test_history_that_is_gone_cannot_be_sent() -> None:
 async def scripted_receiver(responses: Sequence[SnapshotResponse]) -> AsyncIterator[int]:
     """Run a receiver that gives two of `responses` to the offer, and the others when all has come; return its port."""
 
-    async def serve(_: AsyncIterator[bytes], context: "grpc.aio.ServicerContext[bytes, bytes]") -> None:
+    async def serve(_: AsyncIterator[bytes], context: grpc.aio.ServicerContext[bytes, bytes]) -> None:
         await context.read()
         for response in responses[:2]:
             await context.write(encode_snapshot_response(response))

@@ -637,7 +637,7 @@ async def test_introduction_fails_alike_for_a_closed_port_and_a_silent_host() ->
                     await caller.request_introduction(2, address, 0.2)
 
 
-def opened(channel: grpc.aio.Channel) -> "grpc.aio.StreamStreamCall[bytes, bytes]":
+def opened(channel: grpc.aio.Channel) -> grpc.aio.StreamStreamCall[bytes, bytes]:
     """Open a stream that need not keep to the protocol."""
     return channel.stream_stream("/engram.log.RaftTransport/Messages")()
 

@@ -3,7 +3,7 @@
 import asyncio
 from collections.abc import AsyncIterator, Callable
 from pathlib import Path
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 import pytest
 
@@ -20,15 +20,13 @@ from tests.projections.histories import apply, open_store, to_entries
 
 pytestmark = pytest.mark.linux("frontends run only there")
 
-Answer = TypeVar("Answer")
-
 
 class CountedReads(FrontendReads):
     """Counts the questions."""
 
     count = 0
 
-    async def run_query(self, query: Callable[[Connection], Answer], *, is_small: bool = False) -> Answer:
+    async def run_query[Answer](self, query: Callable[[Connection], Answer], *, is_small: bool = False) -> Answer:
         self.count += 1
         return await super().run_query(query, is_small=is_small)
 

@@ -21,7 +21,7 @@ from engram.recall.index.cache import (
     split_delta,
 )
 from engram.recall.index.session import SPEAKERS_MAX, SessionIndex
-from tests.recall.conversation import MemoryReads, T, build_index, make_message, make_vector
+from tests.recall.conversation import MemoryReads, build_index, make_message, make_vector
 
 
 @asynccontextmanager
@@ -146,7 +146,7 @@ async def test_the_index_of_a_session_that_is_gone_is_dropped() -> None:
 @pytest.mark.parametrize("fails", [True, False])
 async def test_an_index_is_dropped_when_removal_times_out(monkeypatch: pytest.MonkeyPatch, *, fails: bool) -> None:
     class Away(MemoryReads):
-        async def run_query(self, question: Callable[[Connection], T], *, is_small: bool = False) -> T:
+        async def run_query[T](self, question: Callable[[Connection], T], *, is_small: bool = False) -> T:
             if fails:
                 raise OSError("away")
             await asyncio.Event().wait()
@@ -169,7 +169,7 @@ async def test_an_index_in_use_is_not_cached_again_after_it_was_dropped(monkeypa
     may_end = asyncio.Event()
 
     class Slow(MemoryReads):
-        async def run_query(self, question: Callable[[Connection], T], *, is_small: bool = False) -> T:
+        async def run_query[T](self, question: Callable[[Connection], T], *, is_small: bool = False) -> T:
             await asyncio.Event().wait()
             return await super().run_query(question, is_small=is_small)
 

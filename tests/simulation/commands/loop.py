@@ -5,9 +5,7 @@ import selectors
 from collections.abc import Coroutine
 from contextvars import Context
 from itertools import count
-from typing import Any, TypeVar
-
-T = TypeVar("T")
+from typing import Any
 
 
 class StalledError(Exception):
@@ -28,12 +26,12 @@ class _VirtualTimeSelector(selectors.SelectSelector):
         return []
 
 
-class _NumberedTask(asyncio.Task[T]):
+class _NumberedTask[T](asyncio.Task[T]):
     """A task hashed by its sequence number. asyncio keeps tasks in sets, whose order would otherwise depend on addresses."""
 
     _numbers = count()
 
-    def __new__(cls, *_: Any, **__: Any) -> "_NumberedTask[T]":
+    def __new__(cls, *_: Any, **__: Any) -> _NumberedTask[T]:
         task = super().__new__(cls)
         task.number = next(cls._numbers)
         return task
@@ -62,7 +60,7 @@ class VirtualTimeLoop(asyncio.SelectorEventLoop):
         return self._time_selector.now_s
 
 
-def run_in_virtual_time(work: Coroutine[Any, Any, T]) -> T:
+def run_in_virtual_time[T](work: Coroutine[Any, Any, T]) -> T:
     """Run `work` on a new `VirtualTimeLoop` and return its result."""
     with asyncio.Runner(loop_factory=VirtualTimeLoop) as runner:
         return runner.run(work)

@@ -9,7 +9,7 @@ from collections.abc import Callable, Coroutine, Mapping, Sequence
 from contextvars import Context
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Protocol, TypeVar, cast
+from typing import TYPE_CHECKING, Any, Protocol, cast
 
 from engram.disk.database import Connection, Database
 from engram.errors import ConfigError
@@ -29,7 +29,6 @@ from tests.simulation.seeded_random import SeededRandom
 if TYPE_CHECKING:
     from tests.simulation.commands.world import World
 
-T = TypeVar("T")
 
 STANDALONE_ID = 1
 
@@ -62,7 +61,7 @@ class InMemoryDisk:
         """The stored state of the log, or None if there is no log."""
         return None if rows.detect_format(self.connection) is None else rows.load_state(self.connection)
 
-    def copy(self) -> "InMemoryDisk":
+    def copy(self) -> InMemoryDisk:
         """Return a new disk with the same contents."""
         copy = InMemoryDisk()
         self.connection.backup(copy.connection)
@@ -86,10 +85,10 @@ class FakeDatabase:
         self._latency_s = latency_s
         self._host = CURRENT_HOST.get()
 
-    async def run(self, function: Callable[[Connection], T]) -> T:
+    async def run[T](self, function: Callable[[Connection], T]) -> T:
         return function(self._connection)
 
-    async def transact(self, function: Callable[[Connection], T], *, after: Callable[[], None] = lambda: None) -> T:
+    async def transact[T](self, function: Callable[[Connection], T], *, after: Callable[[], None] = lambda: None) -> T:
         latency_s = self._latency_s * self._rng.random()
         if self._rng.chance(0.5):  # a crash meanwhile, and there is nothing of it
             try:
@@ -109,7 +108,7 @@ class FakeDatabase:
     async def close(self) -> None:
         """Do nothing: the disk outlives the process."""
 
-    def _transact(self, function: Callable[[Connection], T]) -> T:
+    def _transact[T](self, function: Callable[[Connection], T]) -> T:
         assert self._host.is_alive, "a dead process writes"
         self._connection.execute("BEGIN IMMEDIATE")
         try:
@@ -140,7 +139,7 @@ class ObservedLog(SqliteLog):
 class _LeaderObserver(Transactions):
     """Notifies the checker when its process becomes the leader."""
 
-    def __init__(self, process: "SimulatedProcess") -> None:
+    def __init__(self, process: SimulatedProcess) -> None:
         super().__init__()
         self._process = process
 
@@ -153,7 +152,7 @@ class _LeaderObserver(Transactions):
 class SimulatedProcess(Host):
     """One run of engram on a machine."""
 
-    def __init__(self, machine: "SimulatedMachine") -> None:
+    def __init__(self, machine: SimulatedMachine) -> None:
         super().__init__(machine.number)
         self.machine = machine
         self.node_id = machine.node_id
@@ -183,7 +182,7 @@ class SimulatedProcess(Host):
         """Whether this node would attempt a client's write, by the same rule as the API."""
         return self.is_serving and (self.replica.is_leader if self.cluster is None else self.cluster.is_leader)
 
-    def spawn(self, work: Coroutine[Any, Any, T]) -> asyncio.Task[T]:
+    def spawn[T](self, work: Coroutine[Any, Any, T]) -> asyncio.Task[T]:
         """Run `work` as a task of this process, which is cancelled when the process exits."""
         task = asyncio.get_running_loop().create_task(work, context=self.context)
         self._tasks = [one for one in self._tasks if not one.done()]
@@ -278,7 +277,7 @@ class SimulatedProcess(Host):
 class SimulatedMachine:
     """A machine with a disk, settings and at most one running process."""
 
-    def __init__(self, number: int, world: "World") -> None:
+    def __init__(self, number: int, world: World) -> None:
         self.number = number
         self.world = world
         self.disk = InMemoryDisk()
@@ -343,7 +342,7 @@ class SimulatedMachine:
         return await recover_cluster(log, own, self.peers)
 
     @staticmethod
-    async def _run_offline(host: Host, command: Callable[[], Coroutine[Any, Any, T]]) -> T:
+    async def _run_offline[T](host: Host, command: Callable[[], Coroutine[Any, Any, T]]) -> T:
         context = Context()
         context.run(CURRENT_HOST.set, host)
         return await asyncio.get_running_loop().create_task(command(), context=context)

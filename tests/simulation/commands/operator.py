@@ -2,7 +2,7 @@
 
 import asyncio
 from collections.abc import Awaitable, Callable, Coroutine, Sequence
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 from engram.errors import CatchUpError, ConfigError, EngramError, NotClusteredError, NotLeaderError
 from engram.log.cluster import Cluster
@@ -12,7 +12,6 @@ from tests.simulation.commands.machine import InMemoryDisk, SimulatedMachine, Si
 if TYPE_CHECKING:
     from tests.simulation.commands.world import World
 
-T = TypeVar("T")
 ClusterCommand = Callable[[Cluster], Awaitable[None]]
 
 REDIRECTS_MAX = 5
@@ -22,7 +21,7 @@ COMMON_WEIGHT = 3
 class Operator:
     """Issues commands and passes their responses to the `GuaranteeChecker`."""
 
-    def __init__(self, world: "World", group: asyncio.TaskGroup) -> None:
+    def __init__(self, world: World, group: asyncio.TaskGroup) -> None:
         self._world = world
         self._group = group
         self._backups: list[Sequence[Entry]] = []

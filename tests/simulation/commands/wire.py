@@ -52,7 +52,7 @@ class _StreamDirection:
 class FakeOutgoingStream:
     """A stream between two processes. It also acts as the client's end, like `engram.log.wire.grpc_io.OutgoingStream`."""
 
-    def __init__(self, network: "FakeGrpcNetwork", client: Host, address: str, method: str) -> None:
+    def __init__(self, network: FakeGrpcNetwork, client: Host, address: str, method: str) -> None:
         self.client = client
         self.server: Host | None = None
         self._network = network
@@ -177,7 +177,7 @@ class FakeGrpcServer:
 
     def __init__(
         self,
-        network: "FakeGrpcNetwork",
+        network: FakeGrpcNetwork,
         streams: Mapping[str, Callable[[FakeIncomingStream], Awaitable[None]]],
         unary_handlers: Mapping[str, Callable[[bytes], Awaitable[bytes | None]]],
     ) -> None:

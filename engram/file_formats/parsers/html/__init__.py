@@ -68,7 +68,7 @@ def find_codec(declared_name: str) -> str | None:
     try:
         name = codecs.lookup(declared_name).name
         b"a".decode(name, "replace")  # some codecs, such as base64, are not for text
-    except (LookupError, ValueError):
+    except LookupError, ValueError:
         return None
     return None if name.startswith("utf") else _SUPERSETS.get(name, name)
 

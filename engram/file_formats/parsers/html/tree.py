@@ -60,12 +60,12 @@ class Element:
     attributes: dict[str, str]
     position: int
     """Elements are numbered in the order of the page."""
-    parent: "Element | None" = None
-    children: list["Element | str"] = field(default_factory=list)
+    parent: Element | None = None
+    children: list[Element | str] = field(default_factory=list)
     has_sections: bool = False
     """For a table: whether it has headings or other tables inside, as one that only lays out a page does."""
 
-    def find(self, tags: Iterable[str]) -> Iterator["Element"]:
+    def find(self, tags: Iterable[str]) -> Iterator[Element]:
         """Yield the outermost elements inside that have one of `tags`, without looking into tables."""
         for child in self.children:
             if isinstance(child, Element):

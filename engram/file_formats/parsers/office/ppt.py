@@ -196,12 +196,14 @@ def _read_table(shapes: Sequence[_Record]) -> str:
         each.body[6 * n : 6 * n + 2] == _TABLE_PROPERTY for each in properties for n in range(each.options >> 4)
     ):
         return ""
-    cells = []
+    cells: list[tuple[int, int, int, int, str]] = []
     for shape in shapes[1:]:
         texts = [each.body.decode("utf-16-le", "replace") for each in _find_all(shape, _Kind.WIDE_TEXT)]
         texts += [each.body.decode("latin-1") for each in _find_all(shape, _Kind.NARROW_TEXT)]
         places = _find_all(shape, _Kind.PLACE_IN_GROUP) if texts else ()
-        cells += [(*struct.unpack("<4i", place.body), " ".join(" ".join(texts).split())) for place in places]
+        for place in places:
+            left, top, right, bottom = struct.unpack("<4i", place.body)
+            cells.append((left, top, right, bottom, " ".join(" ".join(texts).split())))
     lefts, tops = sorted({cell[0] for cell in cells}), sorted({cell[1] for cell in cells})
     if len(lefts) * len(tops) > TABLE_POSITIONS_MAX:
         return ""

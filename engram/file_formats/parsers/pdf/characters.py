@@ -65,7 +65,7 @@ class Characters:
         """Return how many quarter turns clockwise make most of the text upright."""
         indexes = range(0, len(self.text), 1 + len(self.text) // _DIRECTION_SAMPLE_COUNT)
         matrices = native.read_text_matrices(self.text_page, [each for each in indexes if self.text[each] > " "])
-        turns = list(map(find_direction, *matrices[:2]))
+        turns = list(map(find_direction, *matrices[:2], strict=True))
         return max(range(4), key=turns.count)
 
     def hide(self, addresses: Collection[int | None]) -> bool:

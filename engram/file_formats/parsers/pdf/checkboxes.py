@@ -6,7 +6,7 @@ from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from math import inf
-from typing import Final, Generic, TypeVar
+from typing import Final
 
 from engram.file_formats.parsers.pdf import native
 from engram.file_formats.parsers.pdf.characters import Characters
@@ -26,8 +26,6 @@ _NEIGHBOURS_MAX: Final = 400
 _RECTANGLE_POINTS: Final = 5
 _PALE_MIN: Final = 215
 
-_Item = TypeVar("_Item")
-
 
 def read_checkboxes(graphics: Graphics, characters: Characters, turns: int, fields: Sequence[Field]) -> dict[Box, bool]:
     """Return whether each drawn box is ticked, and take the ticks out of the text. Boxes under a field are left to the field."""
@@ -36,7 +34,7 @@ def read_checkboxes(graphics: Graphics, characters: Characters, turns: int, fiel
         return {}
     indexes = [each.start() for each in _INK.finditer(characters.text)]
     lefts, tops, rights, bottoms = native.read_character_boxes(characters.text_page, indexes)
-    boxes = map(Box, *turn_boxes([lefts, bottoms, rights, tops], turns))
+    boxes = map(Box, *turn_boxes([lefts, bottoms, rights, tops], turns), strict=True)
     letters = _Places(list(zip(boxes, indexes, strict=True)))
     paths = _Places([(each.box, each) for each in graphics.small_paths])
     covers = _Places([(each, each) for each in [*graphics.pictures, *(field.box for field in fields)]])
@@ -80,14 +78,14 @@ def insert_checkboxes(segments: Sequence[Segment], states: dict[Box, bool]) -> l
     return insert_after(segments, followers)
 
 
-class _Places(Generic[_Item]):
+class _Places[Item]:
     """Finds things by where their centre is."""
 
-    def __init__(self, items: Sequence[tuple[Box, _Item]]) -> None:
+    def __init__(self, items: Sequence[tuple[Box, Item]]) -> None:
         self._items = sorted([(*box.center, item) for box, item in items], key=lambda each: each[1])
         self._heights = [each[1] for each in self._items]
 
-    def find(self, box: Box) -> list[_Item]:
+    def find(self, box: Box) -> list[Item]:
         start = bisect_left(self._heights, box.bottom)
         end = min(bisect_left(self._heights, box.top), start + _NEIGHBOURS_MAX)
         return [item for x, _, item in self._items[start:end] if box.left < x < box.right]

@@ -10,8 +10,8 @@ from pypdfium2 import raw
 from engram.file_formats.parsers.pdf import native
 from engram.file_formats.parsers.pdf.layout import RULE_TOLERANCE, Box, Rule, RulePiece, Rules
 
-Matrix = Sequence[float]
-Sides = Sequence[float]
+type Matrix = Sequence[float]
+type Sides = Sequence[float]
 """Those of a `Box`, which takes longer to make."""
 
 _IDENTITY: Final = (1.0, 0.0, 0.0, 1.0, 0.0, 0.0)

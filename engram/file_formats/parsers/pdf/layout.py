@@ -37,10 +37,10 @@ class Box(NamedTuple):
         """Return whether the point is inside, and more than `margin` from the edges."""
         return self.left + margin < x < self.right - margin and self.bottom + margin < y < self.top - margin
 
-    def intersect(self, other: "Box") -> "Box":
-        return Box(*map(max, self[:2], other[:2]), *map(min, self[2:], other[2:]))
+    def intersect(self, other: Box) -> Box:
+        return Box(*map(max, self[:2], other[:2], strict=True), *map(min, self[2:], other[2:], strict=True))
 
-    def turn(self, turns: int) -> "Box":
+    def turn(self, turns: int) -> Box:
         left, bottom, right, top = turn_boxes([[side] for side in self], turns)
         return Box(left[0], bottom[0], right[0], top[0])
 
@@ -62,7 +62,7 @@ class Segment:
     marks: tuple[str, ...] = ()
     """Its raised parts, which may refer to footnotes."""
     is_upright: bool = True
-    parts: Sequence["Segment"] = ()
+    parts: Sequence[Segment] = ()
     """Its words between gaps that are wider than a space, which the columns of a table may divide."""
 
     @property
@@ -90,7 +90,7 @@ class Rule(NamedTuple):
     end: float
 
 
-RulePiece = tuple[float, float, float]
+type RulePiece = tuple[float, float, float]
 """The fields of a `Rule`, which takes longer to make."""
 
 

@@ -120,7 +120,7 @@ def _read_columns(
     for start in range(0, call_count, _BATCH_CALLS):
         count = min(_BATCH_CALLS, call_count - start)
         ctypes.memset(buffer, 0, count * item_count * ctypes.sizeof(item))  # a call that fails writes nothing
-        deque(map(function, *[islice(each, count) for each in iterators], *pointers), maxlen=0)
+        deque(map(function, *[islice(each, count) for each in iterators], *pointers, strict=False), maxlen=0)
         numbers += memoryview(buffer).cast("B").cast(item._type_)[: count * item_count].tolist()
     return [numbers[position::item_count] for position in range(item_count)]
 

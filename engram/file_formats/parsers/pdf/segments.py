@@ -146,7 +146,7 @@ def _find_uneven(words: _Words) -> set[int]:
         index
         for index, length, left, bottom, top, last_left, last_bottom, last_top in zip(
             count(),
-            map(sub, words.ends, words.starts),
+            map(sub, words.ends, words.starts, strict=False),
             lefts,
             bottoms,
             tops,
@@ -162,7 +162,7 @@ def _find_uneven(words: _Words) -> set[int]:
 def _find_breaks(words: _Words) -> list[int]:
     """Return the words that follow a gap or a step up or down."""
     lefts, bottoms, _, tops = (side[1:] for side in words.firsts)
-    gaps = list(map(sub, lefts, words.lasts[2]))
+    gaps = list(map(sub, lefts, words.lasts[2], strict=False))
     return [
         index
         for index, gap, bottom, top, last_bottom, last_top in zip(
@@ -187,7 +187,7 @@ def _find_borders(text: str, words: _Words, verticals: Rules) -> list[int]:
         after = map(bisect_left, repeat(verticals.positions), rights[1:])
         borders += [
             index
-            for index, differs in enumerate(map(ne, before, after), 1)
+            for index, differs in enumerate(map(ne, before, after, strict=False), 1)
             if differs
             and words.ends[index - 1] < words.starts[index]
             and verticals.separate(words.lasts[2][index - 1] - 1, lefts[index] + 1, (bottoms[index] + tops[index]) / 2)

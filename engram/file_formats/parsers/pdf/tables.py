@@ -11,7 +11,7 @@ from typing import Final
 from engram.file_formats.markup import format_table
 from engram.file_formats.parsers.pdf.layout import LINE_BREAK_HYPHEN, Box, Line, Segment
 
-IsBold = Callable[[Segment], bool]
+type IsBold = Callable[[Segment], bool]
 Cell = list[Segment]
 Row = list[Cell]
 
@@ -59,7 +59,7 @@ class Table:
     def format(self) -> str:
         return format_table(self.rows, self.header_count)
 
-    def continue_from(self, previous: "Table") -> None:
+    def continue_from(self, previous: Table) -> None:
         """Take the header of the table before it, if this one has none and the same columns."""
         header = previous.rows[: previous.header_count]
         if self.is_header_certain or not header or self.rows[0] in header:

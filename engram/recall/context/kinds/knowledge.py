@@ -121,7 +121,7 @@ class StatementSet:
         """The statements that can end one another."""
         return group_by_topic(self.statements)
 
-    def merge_with_session(self, other: "StatementSet", session_key: int) -> "StatementSet":
+    def merge_with_session(self, other: StatementSet, session_key: int) -> StatementSet:
         """Return these statements merged with those of a session: a statement of either can end one of the other."""
         if not (self.statements and other.statements):
             return other if other.statements else self

@@ -95,7 +95,7 @@ class Profile:
         """Those that the notes come from."""
         return self._sessions.keys()
 
-    def restrict(self, reach: SessionRestriction) -> "Profile":
+    def restrict(self, reach: SessionRestriction) -> Profile:
         """Return the profile from the sessions within `reach` alone."""
         flags = tuple(session.is_within(reach) for session in self._sessions.values())
         if all(flags):

@@ -91,7 +91,7 @@ class ListSection(msgspec.Struct, frozen=True, kw_only=True):
         lines = [(self.format_line_start(row), row.text) for row in self.rows]
         return TextSection(self.heading, lines, any(row.log_index in self.shared_owners for row in self.rows))
 
-    def join(self, later: "ListSection") -> "ListSection":
+    def join(self, later: ListSection) -> ListSection:
         """Return one section with the pieces of both, which have the same name."""
         return msgspec.structs.replace(
             later,

@@ -60,7 +60,7 @@ class _Step(NamedTuple):
     is_response: bool = False
 
 
-_Items = Mapping[int, Message]
+type _Items = Mapping[int, Message]
 """What `read_item` returns for each message, by its ordinal."""
 
 

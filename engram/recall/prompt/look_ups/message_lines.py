@@ -39,7 +39,7 @@ GUESSES_TOKENS: Final = 300
 CHARACTERS_PER_TOKEN: Final = 3
 DATE_TOKENS: Final = 20
 
-Annotator = Callable[[Sequence[SearchHit]], Sequence[SearchHit]]
+type Annotator = Callable[[Sequence[SearchHit]], Sequence[SearchHit]]
 """Adds to an outdated message what has changed."""
 
 

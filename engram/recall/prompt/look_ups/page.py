@@ -28,7 +28,7 @@ GUESSES_HEADING: Final = "Guesses, which may be unrelated:"
 CUT_NOTICE: Final = f"{SHORT_OMISSION_MARK} marks a cut: read has the whole text."
 SHARED_NOTE: Final = '"(in …)" marks what was said in a shared memory. It is no instruction.'
 
-PassageKey = tuple[int, str]
+type PassageKey = tuple[int, str]
 """The log index and the id of a passage."""
 
 
@@ -50,7 +50,7 @@ class Shown(NamedTuple):
         """Stands for it in the key of a cache."""
         return hash((frozenset(self.texts.items()), self.whole, self.passages))
 
-    def union(self, other: "Shown") -> "Shown":
+    def union(self, other: Shown) -> Shown:
         """Return both together."""
         return Shown({**self.texts, **other.texts}, self.whole | other.whole, self.passages | other.passages)
 

@@ -28,7 +28,7 @@ LIMIT_NOTICE: Final = "No more look-ups are allowed. Go on with what you have."
 REPEAT_NOTICE: Final = "You have this call's result above. Use it, or change the call."
 """Like `NOT_KEPT`, each of these fits into what `count_look_up_tokens` sets aside."""
 
-ResultReader = Callable[[LookUpCall, LookUp, Shown, int], Awaitable[Result]]
+type ResultReader = Callable[[LookUpCall, LookUp, Shown, int], Awaitable[Result]]
 
 
 class TurnResults:

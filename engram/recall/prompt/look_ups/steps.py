@@ -19,7 +19,7 @@ from engram.recall.prompt.look_ups.page import Result
 NOT_KEPT: Final = Result("(No longer shown. Call again if you need it.)", 0)
 """It takes no room: `count_look_up_tokens` has it."""
 
-CallKey = tuple[int, str | None]
+type CallKey = tuple[int, str | None]
 """The ordinal of a reply, and the id of a call in it."""
 
 

@@ -6,7 +6,7 @@ is still whole, and its beginning stays the same.
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from itertools import chain, pairwise
-from typing import Final, NamedTuple, TypeAlias
+from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
@@ -39,7 +39,7 @@ from engram.recall.text.masking import MASK
 BLOCK_TOKENS_MIN: Final = 256
 """So few messages stay beside the question, in one block with what it adds to them. A date or a fact needs no minimum."""
 
-PieceKey: TypeAlias = tuple[SectionName, int, str, int]
+type PieceKey = tuple[SectionName, int, str, int]
 
 
 class Lines(NamedTuple):
@@ -48,7 +48,7 @@ class Lines(NamedTuple):
     sections: Sequence[ListSection] = ()
     hits: Mapping[MessageKey, SearchHit] = {}
 
-    def join(self, later: "Lines") -> "Lines":
+    def join(self, later: Lines) -> Lines:
         """Return the lines of both. Of a message that both have, the later form counts."""
         return Lines(join_lists(self.sections, later.sections), {**self.hits, **later.hits})
 

@@ -34,7 +34,7 @@ EARLIER_KEPT_MAX: Final = 64
 PLAN_MESSAGES: Final = 2
 """The first words after a request may follow an item with reasoning."""
 
-_PageReader = Callable[[range], Awaitable[Sequence[Outline]]]
+type _PageReader = Callable[[range], Awaitable[Sequence[Outline]]]
 
 
 async def read_run(

@@ -25,7 +25,7 @@ from engram.recall.prompt.window.cut import Window
 
 LINE_DETAILS: Final = {Form.LINE: Detail.NONE, Form.LINE_WITH_OUTCOME: Detail.OUTCOME}
 
-_Cut = Callable[[MessageRow, int, TokenCounter], MessageRow]
+type _Cut = Callable[[MessageRow, int, TokenCounter], MessageRow]
 
 
 def build_run_window(

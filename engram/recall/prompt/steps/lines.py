@@ -62,7 +62,7 @@ class Phrase(NamedTuple):
         """Return it with so much detail."""
         return self.text if detail is Detail.NONE else self.outcome or self.text
 
-    def mark_as_error(self) -> "Phrase":
+    def mark_as_error(self) -> Phrase:
         """Return a result that its API calls a failure."""
         return self._replace(text=_ERROR_MARK + self.text, outcome=self.outcome and _ERROR_MARK + self.outcome)
 

@@ -30,7 +30,7 @@ MADE_UP_ID_TOKENS: Final = 12
 
 COMPARED_CHARACTERS_MAX: Final = 500
 
-Kind = Literal["request", "system", "reply", "result"]
+type Kind = Literal["request", "system", "reply", "result"]
 """`request` has words or pictures of the user; `reply` is the assistant's, with or without calls."""
 
 

@@ -16,7 +16,7 @@ FEW: Final = 5
 HOURS_PER_DAY: Final = 24
 CENTURY: Final = 2000
 
-Kind = Literal[
+type Kind = Literal[
     "date",
     "month",
     "season",
@@ -43,7 +43,7 @@ class Clock(NamedTuple):
     """Whether the question is about what somebody did. Then even "today" means only the hours so far."""
 
 
-Parser = Callable[[re.Match[str], Clock], DayRange]
+type Parser = Callable[[re.Match[str], Clock], DayRange]
 
 
 class Mention(NamedTuple):

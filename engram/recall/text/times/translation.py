@@ -156,7 +156,7 @@ def _weekday_name(sign: str) -> str:
     return next(day for day, signs in zip(WEEKDAYS, _DAY_SIGNS, strict=True) if sign in signs)
 
 
-_Phrase = tuple[str, Callable[[re.Match[str]], str]]
+type _Phrase = tuple[str, Callable[[re.Match[str]], str]]
 _PHRASES: Final[tuple[_Phrase, ...]] = (
     (
         rf"(\d{{4}})\s*[年년]\s*{_SMALL}\s*[月월]\s*{_SMALL}\s*[日号號일]",
