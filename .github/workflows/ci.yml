@@ -28,6 +28,9 @@ jobs:
       - uses: actions/setup-python@v5
         with:
           python-version: "3.11"
+      - uses: actions/setup-node@v4
+        with:
+          node-version: "26"
       - uses: mamba-org/setup-micromamba@v2
       - run: sudo git config --system --add safe.directory "$GITHUB_WORKSPACE"
       # As root, because tests mount file systems and create network namespaces.

@@ -1,6 +1,6 @@
-"""The TypeScript client: its sources, its package, and its own tests under Deno and Node. `make client-ts` installs both.
+"""The TypeScript client: its sources, its package, and its own tests under Deno and Node. `make client-ts` runs them.
 
-With Bun on PATH they run under it, too, and `OLD_NODE=/path/to/node` names a further Node, such as version 18.
+With Bun on PATH they run under it, too.
 
 `KILLS=20 make client-ts ARGS='-k killed -s'` kills more leaders than CI does, and shows how long the calls took.
 """
@@ -38,7 +38,7 @@ pytestmark = needs_runtimes
 def installed(package: Path, tmp_path_factory: pytest.TempPathFactory) -> Path:
     """Return a folder that was empty until npm installed the client into it, without its registry."""
     folder = tmp_path_factory.mktemp("program")
-    run(NODE, NPM, "install", "--offline", "--no-audit", "--no-fund", package, cwd=folder)
+    run(NPM, "install", "--offline", "--no-audit", "--no-fund", package, cwd=folder)
     return folder
 
 
@@ -77,6 +77,13 @@ def test_its_tests_of_learning_pass_with_a_model(runtime: str, package: Path, tm
 def test_the_package_needs_nothing_else(installed: Path) -> None:
     assert [path.name for path in (installed / "node_modules").glob("[!.]*")] == ["engram-js"]
     assert "dependencies" not in json.loads((installed / "node_modules/engram-js/package.json").read_text())
+
+
+def test_the_package_does_not_name_the_folder_in_which_it_was_built(installed: Path) -> None:
+    files = [path for path in (installed / "node_modules/engram-js").rglob("*") if path.is_file()]
+
+    assert len(files) > 100
+    assert [path.name for path in files if CLIENT.as_posix() in path.read_text()] == []
 
 
 def test_the_example_of_its_readme_has_right_types_and_runs(installed: Path, node: ServerProcess) -> None:

@@ -9,7 +9,7 @@ import pytest
 
 from engram_client import MEMORY_TOOL, Engram
 from tests.chat_apis.provider import Provider
-from tests.client.typescript.runtimes import FRAMEWORKS, NODE, NPM, OLDEST, ONLY_LOOPBACK, needs_runtimes, run
+from tests.client.typescript.runtimes import FRAMEWORKS, NODE, NPM, ONLY_LOOPBACK, needs_runtimes, run
 from tests.server_process import PROJECT, ServerProcess, find_free_port
 
 pytestmark = needs_runtimes
@@ -51,22 +51,21 @@ def read_dependencies(folder):
     return json.loads((folder / "package.json").read_text())["dependencies"]
 
 
-def create_project(folder, package, frameworks):
+def create_project(folder, package):
     """Link to the frameworks: they are too large to install again."""
     (folder / "package.json").write_text('{"type": "module"}')
-    run(NODE, NPM, "install", "--offline", "--no-audit", "--no-fund", package, cwd=folder)
-    for name in read_dependencies(frameworks):
+    run(NPM, "install", "--offline", "--no-audit", "--no-fund", package, cwd=folder)
+    for name in read_dependencies(FRAMEWORKS):
         link = folder / "node_modules" / name
         link.parent.mkdir(exist_ok=True)
-        link.symlink_to(frameworks / "node_modules" / name)
+        link.symlink_to(FRAMEWORKS / "node_modules" / name)
 
 
 @pytest.mark.node
-@pytest.mark.parametrize(("frameworks", "count"), [(FRAMEWORKS, len(EXAMPLES)), (OLDEST, 4)], ids=["newest", "oldest"])
-def test_the_examples_have_strict_types_and_recall(package: Path, tmp_path: Path, frameworks: Path, count: int) -> None:
-    create_project(tmp_path, package, frameworks)
-    programs = [tmp_path / f"example{number}.ts" for number in range(count)]
-    for program, example in zip(programs, EXAMPLES, strict=False):
+def test_the_examples_have_strict_types_and_recall(package: Path, tmp_path: Path) -> None:
+    create_project(tmp_path, package)
+    programs = [tmp_path / f"example{number}.ts" for number in range(len(EXAMPLES))]
+    for program, example in zip(programs, EXAMPLES, strict=True):
         program.write_text(example)
     (tmp_path / "routes.mjs").write_text(USE_ROUTES)
     (tmp_path / "template.mjs").write_text(EDIT_IN_TEMPLATE)
@@ -94,7 +93,7 @@ def test_the_examples_need_no_cast() -> None:
 
 
 def test_the_declarations_are_valid_and_fit_the_frameworks(package: Path, tmp_path: Path) -> None:
-    create_project(tmp_path, package, FRAMEWORKS)
+    create_project(tmp_path, package)
     paths = ("", "/ai-sdk", "/langchain", "/openai-agents")
     (tmp_path / "all.ts").write_text("".join(f'import "engram-js{path}";\n' for path in paths))
 
@@ -103,9 +102,9 @@ def test_the_declarations_are_valid_and_fit_the_frameworks(package: Path, tmp_pa
 
 
 def test_the_manual_names_the_versions_that_are_installed() -> None:
-    installed = [read_dependencies(folder) for folder in (OLDEST, FRAMEWORKS)]
+    installed = read_dependencies(FRAMEWORKS)
 
     listed = dict(re.findall(r"^\| `(.+)` \| (\d.*) \|$", MANUAL, re.MULTILINE))
 
-    assert listed == {name: " and ".join(each[name] for each in installed if name in each) for name in listed}
+    assert listed == {name: installed[name] for name in listed}
     assert "ai" in listed
