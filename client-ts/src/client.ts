@@ -16,13 +16,11 @@ import {
   buildOwnerContextCall,
   buildSearchCall,
   CONTEXT_OPTIONS,
-  type ModelContext,
   type OwnerContextOptions,
   SEARCH_OPTIONS,
   type SearchOptions,
-  toModelContext,
 } from "./search_context.ts";
-import { type ContextResult, type MessageHits, toMessageHits } from "./results.ts";
+import { addContextText, type ContextResult, type MessageHits, toMessageHits } from "./results.ts";
 import * as routes from "./routes.ts";
 import { Session } from "./session.ts";
 import { User } from "./user.ts";
@@ -121,14 +119,9 @@ export class Engram {
   }
 
   /** Return a context from all sessions of a user, an agent, or both, in at most `max_tokens`: for a new conversation. */
-  context(
-    query: string | undefined,
-    options: OwnerContextOptions & { format: "openai" | "anthropic" },
-  ): Promise<ModelContext>;
-  context(query?: string, options?: OwnerContextOptions): Promise<ContextResult>;
-  async context(query?: string, options: OwnerContextOptions = {}): Promise<ContextResult | ModelContext> {
+  async context(query?: string, options: OwnerContextOptions = {}): Promise<ContextResult> {
     options = checkOptions("engram.context", options, [...OWNER_IDS, "without", "turns", "conversation", ...CONTEXT_OPTIONS]);
-    return toModelContext(options, await this.#transport.request(buildOwnerContextCall(query, options)));
+    return addContextText(await this.#transport.request<wire.Context>(buildOwnerContextCall(query, options)));
   }
 
   /**

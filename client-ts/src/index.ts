@@ -29,7 +29,6 @@ export type { ContextResult, DocumentHits, MessageHits } from "./results.ts";
 export type {
   ContextOptions,
   MemoryKind,
-  ModelContext,
   OwnerContextOptions,
   Prompt,
   PromptFormat,

@@ -22,14 +22,12 @@ import { buildLookUpCall, LOOK_UP_OPTIONS, type LookUpOptions } from "./look_ups
 import { Mentions, USER_MENTION_ROUTES } from "./mentions.ts";
 import type { Drafted } from "./message_batches.ts";
 import { Pages, UserMessages } from "./pagination.ts";
-import { type ContextResult, type MessageHits, toMessageHits } from "./results.ts";
+import { addContextText, type ContextResult, type MessageHits, toMessageHits } from "./results.ts";
 import * as routes from "./routes.ts";
 import {
   buildOwnerContextCall,
   buildSearchCall,
   CONTEXT_OPTIONS,
-  type ContextOptions,
-  type ModelContext,
   type OwnerContextOptions,
   type Prompt,
   PROMPT_OPTIONS,
@@ -37,7 +35,6 @@ import {
   type PromptOptions,
   SEARCH_OPTIONS,
   type SearchOptions,
-  toModelContext,
   type ToolPrompt,
   type ToolPromptOptions,
 } from "./search_context.ts";
@@ -145,14 +142,12 @@ export class User {
 
   /**
    * Return what a model should know to answer `query`: facts, statements, standing instructions and related messages of all the
-   * user's sessions. It has `messages` only if `format` is "openai" or "anthropic". `user.prompt()` also has the running conversation.
+   * user's sessions. `user.prompt()` also has the running conversation.
    */
-  context(query: string | undefined, options: UserContextOptions & { format: "openai" | "anthropic" }): Promise<ModelContext>;
-  context(query?: string, options?: UserContextOptions): Promise<ContextResult>;
-  async context(query?: string, options: UserContextOptions = {}): Promise<ContextResult | ModelContext> {
+  async context(query?: string, options: UserContextOptions = {}): Promise<ContextResult> {
     options = checkOptions("user.context", options, ["agent_id", "without", "turns", "conversation", ...CONTEXT_OPTIONS]);
     const call = buildOwnerContextCall(query, { ...options, user_id: this.id });
-    return toModelContext(options, await this.#transport.request(call));
+    return addContextText(await this.#transport.request<wire.Context>(call));
   }
 
   /** Return the arguments of the call to a model that answers the message last added with `add`, as a session's `prompt` does. */
@@ -179,17 +174,6 @@ export class User {
    */
   async lookUp(options: LookUpOptions = {}): Promise<wire.LookUpResult> {
     return await this.#transport.request(buildLookUpCall(this.id, checkOptions("user.lookUp", options, LOOK_UP_OPTIONS)));
-  }
-
-  /**
-   * Return the `messages` for a model that answers the message last added with `add`, for the same `agent_id`. The other options are
-   * those of a session's `chatContext`.
-   */
-  chatContext(options?: ContextOptions & AgentOption & { format?: "openai" | "anthropic" }): Promise<ModelContext>;
-  chatContext(options: ContextOptions & AgentOption): Promise<ContextResult>;
-  async chatContext(options: ContextOptions & AgentOption = {}): Promise<ContextResult | ModelContext> {
-    const { agent_id, ...others } = checkOptions("user.chatContext", options, ["agent_id", ...CONTEXT_OPTIONS]);
-    return await this.session(undefined, { agent_id }).chatContext(others as ContextOptions);
   }
 
   /** Return how much is stored for the user. */

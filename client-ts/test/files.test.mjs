@@ -13,7 +13,8 @@ test("a file is in its user's contexts, unless files are off", async () => {
   await ann.addFile("flat/lease.txt", CATS);
   await ann.add(QUESTION);
 
-  for (const context of [(options) => ann.context(QUESTION, options), (options) => ann.chatContext(options)]) {
+  const readPrompt = async (options) => (await ann.prompt("openai", options)).context;
+  for (const context of [(options) => ann.context(QUESTION, options), readPrompt]) {
     assert.ok((await context()).text.includes(`- [flat/lease.txt] ${CATS}`));
     assert.ok(!(await context({ files: "off" })).text.includes(CATS));
   }
