@@ -21,6 +21,7 @@ EngramError
         NotLeaderError            another node leads
         OverloadedError           a bounded queue is full
         DiskFullError             the disk has too little free space for writes
+        MembersTooOldError        a member of the cluster could not read the write
         NotReadyError             the node has not caught up yet, or a dependency is unavailable
         TransferError             the node that was to lead did not take over
         NotClusteredError         the node runs standalone
@@ -205,6 +206,12 @@ class DiskFullError(UnavailableError):
     """The disk has too little free space for writes; reads and deletions still work. The message names folder and free space."""
 
     code = "disk_full"
+
+
+class MembersTooOldError(UnavailableError):
+    """A member of the cluster could not read the write. It is accepted once that member is upgraded or removed."""
+
+    code = "nodes_too_old"
 
 
 class NotReadyError(UnavailableError):

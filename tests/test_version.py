@@ -2,7 +2,6 @@
 
 import json
 import re
-from typing import Any
 
 import pytest
 
@@ -17,7 +16,6 @@ from tests.golden.fingerprint import (
     read_record,
 )
 from tests.golden.interface import PARTS
-from tests.golden.releases import read_interface
 from tests.server_process import PROJECT
 
 
@@ -47,25 +45,9 @@ def test_the_interface_is_the_one_recorded_for_this_version() -> None:
     assert not changes, "\n".join([advice, *changes])
 
 
-def read_released(commit: str) -> dict[str, Any]:
-    return {part: read_interface(part, commit) for part in PARTS}
-
-
 @pytest.mark.slow
-def test_two_releases_with_the_same_version_are_told_apart() -> None:
-    changes = list_changes(*(compute_fingerprint(read_released(commit)) for commit in ("0660b8c7", "9d582502")))
-
-    assert {
-        "route PUT /files/{file_name} is new",
-        "field NoteView.cues is new",
-        "problem unreadable_file is new",
-        "setting ENGRAM_FILE_FORMATS is new",
-        "command engram add is new",
-    } <= set(changes)
-
-
 def test_descriptions_do_not_count_but_problem_codes_and_a_field_called_description_do() -> None:
-    parts = read_released("95d9928")
+    parts = {name: describe() for name, describe in PARTS.items()}
     before = compute_fingerprint(parts)
     paths, message = parts["openapi"]["paths"], parts["openapi"]["components"]["schemas"]["NewMessage"]
 

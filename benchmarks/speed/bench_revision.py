@@ -37,7 +37,6 @@ from benchmarks.measurement.cpu_time import tree_cpu_time_s, wait_idle
 from benchmarks.measurement.http_connection import build_request, session_path
 from benchmarks.measurement.random_conversations import ConversationGenerator
 from benchmarks.speed.workloads import send_concurrently
-from engram.inference.builtin_embedder import TOKENIZER_FILE, VECTORS_FILE
 from tests.server_process import PROJECT, ServerProcess, find_free_port
 
 SEED = 20260601
@@ -153,20 +152,7 @@ def check_out(revision: str, folder: Path, *other_folders: str) -> Path:
         ["git", "archive", revision, "engram", *other_folders], cwd=PROJECT, check=True, capture_output=True
     )
     subprocess.run(["tar", "-x"], cwd=folder, input=archive.stdout, check=True)
-    if not (folder / "engram/inference" / VECTORS_FILE.name).exists():
-        _create_wordllama_stub(folder / "wordllama")
     return folder
-
-
-def _create_wordllama_stub(package: Path) -> None:
-    """Make a substitute for the package from which earlier revisions load the built-in embedder's files, which are the same."""
-    for folder, name, file in (
-        ("weights", "l2_supercat_256.safetensors", VECTORS_FILE),
-        ("tokenizers", "l2_supercat_tokenizer_config.json", TOKENIZER_FILE),
-    ):
-        (package / folder).mkdir(parents=True)
-        (package / folder / name).symlink_to(file)
-    (package / "__init__.py").touch()
 
 
 @contextmanager

@@ -3,10 +3,7 @@
 import re
 
 import pytest
-from msgspec.structs import fields
 
-from engram_client import wire
-from tests.golden.releases import read_interface
 from tools import client_types, client_wire, generate_sync_client
 
 pytestmark = pytest.mark.slow
@@ -32,7 +29,7 @@ UNUSED = {
     ),
 }
 """Routes for pages, for orchestrators and Prometheus, and for operators, who hand out keys, confirm a clock or let a node send older files.
-The client has the chat loop through the routes of sessions, which older nodes have, too."""
+The client has the chat loop through the routes of sessions."""
 
 NOT_YET: set[str] = set()
 """Routes that the client gets methods for next."""
@@ -46,25 +43,6 @@ def test_generated_python_types_match_the_openapi_document() -> None:
 def test_generated_typescript_types_match_the_openapi_document() -> None:
     for path, text in client_types.generate_modules().items():
         assert path.read_text() == text, f"{path.name} is not of this node: python -m tools.client_types"
-
-
-def test_the_client_reads_what_released_nodes_answer() -> None:
-    document = read_interface("openapi")
-    missing = {
-        name: needed - set(schema["required"])
-        for name, schema in document["components"]["schemas"].items()
-        if (needed := needed_fields(name)) - set(schema["required"])
-    }
-
-    assert missing == {}
-
-
-def needed_fields(name: str) -> set[str]:
-    """Return the fields without which the client does not take a struct; none for one that it no longer has, or a dictionary."""
-    struct = getattr(wire, client_wire.RENAMED.get(name, name), None)
-    if struct is None or issubclass(struct, dict):
-        return set()
-    return {field.encode_name for field in fields(struct) if field.required}
 
 
 @pytest.mark.slow

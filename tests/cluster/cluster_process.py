@@ -362,7 +362,7 @@ class Cluster:
         node = self.nodes[node_id]
         peers = {other.node_id: f"127.0.0.1:{other.announced_port}" for other in self.nodes.values()}
         http_peers = {other.node_id: f"127.0.0.1:{other.port}" for other in self.nodes.values()}
-        environ = {
+        return {
             "NODE_ID": str(node_id),
             "RAFT_ADDR": f"127.0.0.1:{node.raft_port}",
             "RAFT_ADVERTISE_ADDR": peers[node_id],
@@ -378,9 +378,6 @@ class Cluster:
             **self.plan.environ,
             **self.settings.get(node_id, {}),
         }
-        if node_id in self.old_version_ids:
-            del environ["ENGRAM_REPLACE_LOST_DISKS"]  # it refuses to start with a setting that it does not know
-        return environ
 
     async def _is_ready(self, node_id: int) -> bool:
         self._check_alive(node_id)

@@ -119,7 +119,6 @@ DRILLS: Mapping[str, Drill] = {
         rounds_full=1,
         plan=upgrade.PLAN,
         workload_options=upgrade.WORKLOAD_OPTIONS,
-        modes=upgrade.SUPPORTED_MODES,
     ),
     "plain-to-tls": Drill(
         run_round=encryption.migrate_to_tls,

@@ -3,8 +3,6 @@
 The nodes have longer timeouts here than in `make drill`: these tests check what happens to the writes, not how quickly.
 """
 
-import shutil
-import subprocess
 from pathlib import Path
 
 import pytest
@@ -13,7 +11,7 @@ from tests.cluster.cluster_process import Mode
 from tests.cluster.drill import DrillOptions, run_drill
 from tests.cluster.report import DrillResult
 from tests.cluster.upgrade import RELEASED_REVISION
-from tests.server_process import PROJECT
+from tests.golden.releases import require_commit
 
 RUNS = [
     ("kill-leader", "tls", 2),
@@ -23,12 +21,6 @@ RUNS = [
     ("wiped-disk", "plain", 1),
     pytest.param("plain-to-tls", "plain", 1, marks=pytest.mark.long),
 ]
-HAS_RELEASE = (
-    shutil.which("git") is not None
-    and not subprocess.run(
-        ["git", "cat-file", "-e", f"{RELEASED_REVISION}^{{commit}}"], cwd=PROJECT, capture_output=True, check=False
-    ).returncode
-)
 
 
 @pytest.mark.drill
@@ -52,10 +44,9 @@ async def test_no_acknowledged_write_is_lost_or_doubled_and_all_nodes_agree(
 
 @pytest.mark.drill
 @pytest.mark.timeout(1800)
-@pytest.mark.skipif(
-    not HAS_RELEASE, reason=f"NOT CHECKED: commit {RELEASED_REVISION} is missing: git fetch --unshallow"
-)
 async def test_the_released_version_is_upgraded_node_by_node_and_nothing_is_lost(tmp_path: Path) -> None:
+    require_commit(RELEASED_REVISION)
+
     outcome = await run_drill(
         "upgrade",
         DrillOptions(seed=7, rounds=1, heartbeat_ms=100, election_ms=1000, gentle=True),

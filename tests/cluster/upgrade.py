@@ -4,27 +4,22 @@ import os
 from contextlib import nullcontext
 from time import perf_counter
 
-from tests.cluster.cluster_process import MODES, ClusterOptions, Mode
+from tests.cluster.cluster_process import ClusterOptions
 from tests.cluster.context import WRITTEN_S_MAX, DrillContext
 from tests.cluster.http_requests import UnexpectedResponseError
 from tests.cluster.upgrade_chat import ENVIRON, FEW_WRITES, ChatClient
-from tests.cluster.upgrade_clients import DeletingClient, NewFeatureClient, check_remaining_data
+from tests.cluster.upgrade_clients import DeletingClient, EveryFieldClient, check_remaining_data
 from tests.cluster.upgrade_learning import LearningClient, UpgradeNoteTaker
 from tests.cluster.workload import WorkloadOptions
+from tests.golden.releases import LAST_RELEASE
 
-RELEASED_REVISION = os.environ.get("UPGRADE_FROM") or "95d9928"
-"""The commit that the nodes initially run, one of `golden.releases.RELEASES`. Their data and their clients must stay supported forever."""
-REVISIONS_WITHOUT_DOCUMENTS = ("95d9928", "81004bc")
-REVISIONS_WITHOUT_LEARNING = (*REVISIONS_WITHOUT_DOCUMENTS, "8d94084")
-REVISIONS_WITHOUT_FILES = (*REVISIONS_WITHOUT_LEARNING, "0660b8c7")
-"""They cannot handle today's notes either."""
-SUPPORTED_MODES: tuple[Mode, ...] = ("plain",) if RELEASED_REVISION.startswith(REVISIONS_WITHOUT_FILES) else MODES
-"""The modes with keys send every kind of write."""
+RELEASED_REVISION = os.environ.get("UPGRADE_FROM") or LAST_RELEASE
+"""The commit that the nodes initially run: a release from 0.6.0 on."""
 MISSED_SESSIONS = 5
 """More than a leader keeps in memory for a slightly lagging node."""
 
 HAS_CHAT = bool(os.environ.get("UPGRADE_CHAT"))
-"""Whether the recall model is on, and a user chats. That needs a release from 0.5.0 on."""
+"""Whether the recall model is on, and a user chats."""
 
 PLAN = ClusterOptions(revision=RELEASED_REVISION, environ=ENVIRON if HAS_CHAT else {})
 WORKLOAD_OPTIONS = FEW_WRITES if HAS_CHAT else WorkloadOptions(pause_s=0.05, timeout_s=5.0)
@@ -34,15 +29,12 @@ WORKLOAD_OPTIONS = FEW_WRITES if HAS_CHAT else WorkloadOptions(pause_s=0.05, tim
 async def upgrade(context: DrillContext) -> None:
     """Upgrade all nodes. The first is rolled back for a while; the last misses writes and catches up from a snapshot."""
     with UpgradeNoteTaker() as model:
-        release_has_learning = not RELEASED_REVISION.startswith(REVISIONS_WITHOUT_LEARNING)
-        await _upgrade_nodes(context, LearningClient(model, release_has_learning=release_has_learning))
+        await _upgrade_nodes(context, LearningClient(model))
 
 
 async def _upgrade_nodes(context: DrillContext, learning_client: LearningClient) -> None:
     cluster = context.cluster
-    new_feature_client = NewFeatureClient(
-        release_has_documents=not RELEASED_REVISION.startswith(REVISIONS_WITHOUT_DOCUMENTS)
-    )
+    every_field_client = EveryFieldClient()
     first, second, last = context.rng.sample(sorted(cluster.ports), 3)
     chat_client = ChatClient(context)
     async with (
@@ -50,24 +42,21 @@ async def _upgrade_nodes(context: DrillContext, learning_client: LearningClient)
         DeletingClient(cluster.ports, cluster.access, context.rng) as deleting_client,
     ):
         await context.let_clients_write(1.0)
-        if learning_client.release_has_learning:
-            for node_id in (first, second, last):  # this gives them the model
-                await _restart_as_version(context, node_id, learning_client, is_older=True)
-            await learning_client.answer_question(cluster, "before")
+        for node_id in (first, second, last):  # this gives them the model
+            await _restart_as_version(context, node_id, learning_client, is_older=True)
+        await learning_client.answer_question(cluster, "before")
         for node_id, is_older in ((first, False), (first, True), (first, False), (second, False)):
             await _restart_as_version(context, node_id, learning_client, is_older=is_older)
-            await _rotate_leadership(context, new_feature_client, learning_client)
-        await _restart_as_version(context, last, learning_client, is_older=True, missed=new_feature_client)
-        await _rotate_leadership(context, new_feature_client, learning_client)
-        if HAS_CHAT:
-            chat_client.check_old_members()
+            await _rotate_leadership(context, every_field_client)
+        await _restart_as_version(context, last, learning_client, is_older=True, missed=every_field_client)
+        await _rotate_leadership(context, every_field_client)
         await _restart_as_version(context, last, learning_client, is_older=False)
-        await _rotate_leadership(context, new_feature_client, learning_client)
+        await _rotate_leadership(context, every_field_client)
     await learning_client.check_learning(cluster)
     leader = await cluster.find_leader()
     for node_id in cluster.ports:
         await cluster.wait_caught_up(node_id, leader)
-    problems = await check_remaining_data(cluster, deleting_client, new_feature_client)
+    problems = await check_remaining_data(cluster, deleting_client, every_field_client)
     if problems:
         raise UnexpectedResponseError("\n".join(problems[:20]))
 
@@ -78,7 +67,7 @@ async def _restart_as_version(
     learning_client: LearningClient,
     *,
     is_older: bool,
-    missed: NewFeatureClient | None = None,
+    missed: EveryFieldClient | None = None,
 ) -> None:
     """Stop a node with SIGTERM and start it as the old or new version. The writes of `missed` reach it in a snapshot."""
     cluster = context.cluster
@@ -89,14 +78,12 @@ async def _restart_as_version(
         raise UnexpectedResponseError(f"node {node_id} ended with exit code {code} after SIGTERM")
     first_write_ms = await context.measure_first_write_ms(fault)
     (cluster.old_version_ids.add if is_older else cluster.old_version_ids.discard)(node_id)
-    has_model = learning_client.release_has_learning or not is_older
-    cluster.settings[node_id] = learning_client.model.environment if has_model else {}
+    cluster.settings[node_id] = learning_client.model.environment
     await context.let_clients_write()
     if missed is not None:
         for _ in range(MISSED_SESSIONS):
             await missed.write(cluster)
         await cluster.post_to_leader("/cluster/snapshot", None)
-    learning_client.check_no_calls()
     await context.restart_nodes(node_id)
     await cluster.wait_complete(node_id)
     if missed is not None and not await cluster.metric(node_id, "engram_snapshot_install_total"):
@@ -104,9 +91,7 @@ async def _restart_as_version(
     context.end_fault(fault, first_write_ms)
 
 
-async def _rotate_leadership(
-    context: DrillContext, new_feature_client: NewFeatureClient, learning_client: LearningClient
-) -> None:
+async def _rotate_leadership(context: DrillContext, every_field_client: EveryFieldClient) -> None:
     """Let a node of each version lead for a time."""
     cluster = context.cluster
     newer = set(cluster.ports) - cluster.old_version_ids
@@ -122,9 +107,7 @@ async def _rotate_leadership(
                 others = set(cluster.ports) - {node_id}
                 await context.workload.wait_written(perf_counter(), excluded_ids=others, within_s=WRITTEN_S_MAX)
         if leader in newer:
-            await new_feature_client.write(cluster)
-            await new_feature_client.change_documents(cluster)
-            if cluster.old_version_ids and RELEASED_REVISION.startswith(REVISIONS_WITHOUT_FILES):
-                await learning_client.provoke_call(cluster)
+            await every_field_client.write(cluster)
+            await every_field_client.change_documents(cluster)
         await context.let_clients_write(0.5)
         context.end_fault(fault, first_write_ms)

@@ -67,11 +67,6 @@ class ChatClient:
         await self._compare_prompts()
         self._context.record_measurement("chat turns", self._turn_count)
 
-    def check_old_members(self) -> None:
-        """Check that none of them, all running, has got an answer without a vector: it would not know the reference."""
-        for node_id in self._cluster.old_version_ids:
-            assert not self._count_vectors(node_id, "vectors = x''"), f"the old node {node_id} got a reference"
-
     async def _chat_until_stopped(self) -> None:
         while not self._is_stopping:
             await self._chat()

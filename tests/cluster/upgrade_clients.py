@@ -1,4 +1,4 @@
-"""Clients for the upgrade drill: one that deletes, and one that uses features of the new version."""
+"""Clients for the upgrade drill: one that deletes, and one that writes every field through the new version."""
 
 import asyncio
 import random
@@ -27,7 +27,7 @@ DELETED_EVERY = 8
 """One in this many sessions is deleted entirely."""
 PICTURE_BYTES = 1536 * 1024
 LONG_BYTES = 1024 * 1024
-"""Maximum size of a message's text. The released version accepts a quarter of that."""
+"""Maximum size of a message's text."""
 DOCUMENT, FORGOTTEN_DOCUMENT = "/documents/pioneer/state", "/documents/pioneer.own/state"
 
 
@@ -84,11 +84,10 @@ class DeletingClient:
             await pause(PAUSE_S)
 
 
-class NewFeatureClient:
-    """Sends batches that use every feature the released version lacks, and deletes one message of each."""
+class EveryFieldClient:
+    """Sends batches that use every field of a message, and deletes one message of each."""
 
-    def __init__(self, *, release_has_documents: bool) -> None:
-        self._release_has_documents = release_has_documents
+    def __init__(self) -> None:
         self.sent: dict[str, list[dict[str, Any]]] = {}
         """The expected message fields of each session, as the API returns them."""
         self.document: Mapping[str, int] | None = None
@@ -118,23 +117,20 @@ class NewFeatureClient:
         ]
 
     async def change_documents(self, cluster: Cluster) -> None:
-        """Write a document and forget a user. Both must be refused while any node is too old to read them, then succeed."""
+        """Write a document and forget a user."""
         value = {"sessions": len(self.sent)}
         forgotten = {"value": value, "user_id": "pioneer"}
-        is_too_new = bool(cluster.old_version_ids) and not self._release_has_documents
         for request in (
             ("PUT", DOCUMENT, {"value": value}),
             ("PUT", FORGOTTEN_DOCUMENT, forgotten),
             ("DELETE", "/users/pioneer", None),
         ):
-            await send_to_new_leader(cluster, *request, is_too_new=is_too_new)
-        self.document = None if is_too_new else value
+            await send_to_new_leader(cluster, *request)
+        self.document = value
 
 
-async def send_to_new_leader(
-    cluster: Cluster, method: str, path: str, body: object = None, *, is_too_new: bool = False
-) -> None:
-    """Send a request to a new-version leader, transferring leadership if needed. With `is_too_new`, expect a refusal.
+async def send_to_new_leader(cluster: Cluster, method: str, path: str, body: object = None) -> None:
+    """Send a request to a new-version leader, transferring leadership if needed.
 
     In a cluster with keys it goes through a running follower.
     """
@@ -148,9 +144,7 @@ async def send_to_new_leader(
             followers = [each for each in cluster.ports if each != leader and cluster.nodes[each].exit_code is None]
             node_id = leader if cluster.access.key is None else followers[0]
             response = await cluster.send(node_id, method, path, body, timeout_s=LONG_TIMEOUT_OPTIONS.timeout_s)
-            if response is not None and (
-                b"nodes_too_old" in response.body if is_too_new else response.status in {200, 204}
-            ):
+            if response is not None and response.status in {200, 204}:
                 return
             if response is not None and response.status not in {307, 503, 504}:
                 raise UnexpectedResponseError(f"node {node_id} answered {format_response(response)}")
@@ -168,7 +162,7 @@ def _build_draft(session_id: str, number: int) -> dict[str, Any]:
 
 
 async def check_remaining_data(
-    cluster: Cluster, deleting_client: DeletingClient, new_feature_client: NewFeatureClient
+    cluster: Cluster, deleting_client: DeletingClient, every_field_client: EveryFieldClient
 ) -> list[str]:
     """Return the differences between each node's data and what the two clients expect."""
     problems: list[str] = []
@@ -180,10 +174,10 @@ async def check_remaining_data(
                 facts = [fact["fact"] for fact in await fetch_list(session_id, "core-memory", "facts")]
                 if (stored_texts, facts) != (texts, deleting_client.facts[session_id]):
                     problems.append(f"node {node_id}: {session_id} has {stored_texts} and {facts}, not {texts}")
-            for session_id, drafts in new_feature_client.sent.items():
+            for session_id, drafts in every_field_client.sent.items():
                 stored = await fetch_list(session_id, "messages")
                 problems += [f"node {node_id}: {session_id}: {line}" for line in _find_changed_fields(drafts, stored)]
-            for path, value in ((DOCUMENT, new_feature_client.document), (FORGOTTEN_DOCUMENT, None)):
+            for path, value in ((DOCUMENT, every_field_client.document), (FORGOTTEN_DOCUMENT, None)):
                 response = await fetch_page(connections, node_id, path)
                 if msgspec.json.decode(response.body).get("value") != value:
                     problems.append(f"node {node_id}: {path} is not {value}: {format_response(response)}")

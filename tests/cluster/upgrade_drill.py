@@ -2,8 +2,8 @@
 
     python -m tests.cluster.upgrade_drill                           one cluster
     python -m tests.cluster.upgrade_drill --rounds 10 --seed 7      ten, each in another order
-    UPGRADE_FROM=81004bc python -m tests.cluster.upgrade_drill      from that release, not from the first
-    UPGRADE_FROM=0c7c1c51 UPGRADE_CHAT=1 python -m ...              also with a chat, and the recall model on
+    UPGRADE_FROM=045f52c4 python -m tests.cluster.upgrade_drill     from that release, not from the last
+    UPGRADE_CHAT=1 python -m tests.cluster.upgrade_drill            also with a chat, and the recall model on
 
 See `upgrade` for the steps, and `drill` for how the clients' writes are checked.
 """

@@ -1,11 +1,7 @@
-"""Learning in the upgrade drill: the new nodes have a model, which none of them may call until all members can handle its notes.
-
-If the release learns, its nodes have the model too, and take notes whenever one of them leads.
-"""
+"""Learning in the upgrade drill: the nodes of both versions have a model, and take notes whenever they lead."""
 
 from tests.cluster.cluster_process import Cluster
-from tests.cluster.http_requests import UnexpectedResponseError
-from tests.cluster.upgrade_clients import LONG_TIMEOUT_OPTIONS, send_to_new_leader
+from tests.cluster.upgrade_clients import send_to_new_leader
 from tests.cluster.waiting import wait_until
 from tests.fake_note_taker import FakeNoteTaker
 
@@ -18,10 +14,10 @@ DOCTORS = {"before": "Zwolinski", "after": "Quaresma"}
 
 
 class UpgradeNoteTaker(FakeNoteTaker):
-    """Answers in a form that both versions read, and takes a doctor's name from the assistant's question."""
+    """Takes a doctor's name from the assistant's question."""
 
     def answer(self, prompt: str) -> str:
-        answer = super().answer(prompt).replace('"replaces": []', '"replaces": 0')
+        answer = super().answer(prompt)
         for session_id, name in DOCTORS.items():
             answer = answer.replace(f"Noted: yes, as {session_id}", f"The user's doctor is {name}.")
         return answer
@@ -30,9 +26,8 @@ class UpgradeNoteTaker(FakeNoteTaker):
 class LearningClient:
     """Writes messages that are worth a note, and watches the model."""
 
-    def __init__(self, model: FakeNoteTaker, *, release_has_learning: bool) -> None:
+    def __init__(self, model: FakeNoteTaker) -> None:
         self.model = model
-        self.release_has_learning = release_has_learning
         self._expected_texts: list[str] = []
 
     async def answer_question(self, cluster: Cluster, session_id: str) -> None:
@@ -54,7 +49,7 @@ class LearningClient:
     async def check_erasure(self, cluster: Cluster) -> None:
         """Check that the notes of both versions go with the assistant's question, on every node."""
         await self.answer_question(cluster, "after")
-        for session_id in DOCTORS if self.release_has_learning else ["after"]:
+        for session_id in DOCTORS:
 
             async def count_notes(user_path: str = f"/users/{session_id}") -> set[int]:
                 return {len(await _list_note_texts(cluster, node_id, user_path)) for node_id in cluster.ports}
@@ -68,28 +63,6 @@ class LearningClient:
             await wait_until(has_note, "every node has the note", within_s=LEARNED_S_MAX, every_s=0.2)
             await send_to_new_leader(cluster, "DELETE", f"/sessions/{session_id}/messages/question")
             await wait_until(has_none, "no node has the note", within_s=LEARNED_S_MAX, every_s=0.2)
-
-    async def provoke_call(self, cluster: Cluster) -> None:
-        """Write a message and ask a new leader to read it; wait until it says that a member is too old, if one is."""
-        await self._write(cluster)
-
-        async def is_refused() -> bool:
-            self.check_no_calls()
-            path, timeout_s = f"{USER_PATH}/learn?wait=1", LONG_TIMEOUT_OPTIONS.timeout_s
-            response = await cluster.send(await cluster.find_leader(), "POST", path, timeout_s=timeout_s)
-            if response is not None and response.status == 404:  # an old node has won an election
-                await send_to_new_leader(cluster, "GET", "/learning")
-            return response is not None and b"has not confirmed that it can handle notes" in response.body
-
-        await wait_until(is_refused, "a new leader says why it does not learn", within_s=LEARNED_S_MAX)
-        self.check_no_calls()
-
-    def check_no_calls(self) -> None:
-        """Raise UnexpectedResponseError if the model was called although the release cannot handle notes."""
-        if self.model.requests and not self.release_has_learning:
-            raise UnexpectedResponseError(
-                f"the model was called {len(self.model.requests)} times while a member was old"
-            )
 
     async def check_learning(self, cluster: Cluster) -> None:
         """Check that a new message gets its note unasked, and the earlier ones on request; then turn learning off."""

@@ -2,9 +2,13 @@
 
 import json
 import lzma
+import shutil
+import subprocess
 import tarfile
 from pathlib import Path
 from typing import Any, Final
+
+import pytest
 
 KEEP_VERSIONS = {"ENGRAM_RECORD_HISTORY_DAYS": "0"}
 """The recorded data gets older every day, and its replaced versions must not expire."""
@@ -22,8 +26,18 @@ RELEASES: Final = (
     "0c7c1c51",
     "045f52c4",
     "5c627735",
+    "5c58351e",
 )
 """Their commits, the oldest first."""
+
+LAST_RELEASE: Final = RELEASES[-1]
+
+
+def require_commit(commit: str) -> None:
+    """Skip the test unless this clone has a release's commit."""
+    git = shutil.which("git")
+    if git is None or subprocess.run([git, "cat-file", "-e", commit], cwd=HERE, check=False).returncode:
+        pytest.skip(f"NOT CHECKED: this clone lacks commit {commit}; run `git fetch --unshallow`")
 
 
 def list_releases_since(commit: str) -> tuple[str, ...]:
@@ -32,7 +46,7 @@ def list_releases_since(commit: str) -> tuple[str, ...]:
 
 
 def get_release_folder(commit: str) -> Path:
-    """Return the folder with `data/` and `released/` of a release."""
+    """Return the folder with `data/` of a release."""
     return HERE if commit == RELEASES[0] else HERE / commit
 
 
@@ -43,11 +57,6 @@ def write_compressed(path: Path, text: str) -> None:
 
 def read_compressed(path: Path) -> str:
     return lzma.decompress(path.read_bytes()).decode()
-
-
-def read_interface(part: str, commit: str = RELEASES[0]) -> Any:
-    """Return one of `interface.PARTS` as a release had it."""
-    return json.loads(read_compressed(get_release_folder(commit) / "released" / f"{part}.json.xz"))
 
 
 class Stored:
@@ -63,5 +72,4 @@ class Stored:
     def unpack(self, name: str, target: Path) -> None:
         """Put the files of a node into `target`."""
         with tarfile.open(self.folder / name) as archive:
-            archive.extraction_filter = getattr(tarfile, "data_filter", None)  # new in Python 3.11.4
-            archive.extractall(target)
+            archive.extractall(target, filter="data")

@@ -19,7 +19,6 @@ import aiohttp
 from tests.cluster.waiting import wait_until
 from tests.fake_note_taker import FakeNoteTaker
 from tests.fake_openai import FakeOpenAI
-from tests.golden import recall_story
 from tests.golden.releases import write_compressed
 from tests.server_process import ServerProcess, find_free_port
 
@@ -123,6 +122,12 @@ TEAM_CHAT: Final[Sequence[Json]] = (
     {"id": "d3", "role": "user", "name": "Bob", "content": "I will bring the projector.", "reply_to": {"id": "d2", "thread": 7}},
 )  # fmt: skip
 """A team's chat, in which Bob writes between a private message and its reply. To 0.7.0, `reply_to` was a field like any other."""
+
+LEASE: Final = "# Rent\nThe rent is 900 euros.\n# Pets\nCats are allowed. Dogs need written consent."
+LUGGAGE_RULES: Final = "<h1>Skis</h1><p>Skis travel free of charge.</p><h1>Prams</h1><p>Prams must be folded.</p>"
+
+CUES: Final = {"I use a wheelchair": ["suggest a hotel for the weekend"], "I live in Linz": ["find a dentist nearby"]}
+"""The cues of notes, by the words that they quote."""
 
 READS: Final = (
     "/sessions",
@@ -289,8 +294,8 @@ async def write_files(client: StoryClient) -> None:
     """Add files of a user and of an agent, replace one, and forget one."""
     await client.upload("/files/lease.md?user_id=ana", "# Rent\nThe rent is 800 euros.")
     await client.upload("/files/draft.txt?user_id=ana", "Soon forgotten.")
-    await client.upload("/files/lease.md?user_id=ana", recall_story.LEASE)
-    await client.upload("/files/rules%2Fluggage.html?agent_id=planner", recall_story.LUGGAGE_RULES)
+    await client.upload("/files/lease.md?user_id=ana", LEASE)
+    await client.upload("/files/rules%2Fluggage.html?agent_id=planner", LUGGAGE_RULES)
     await client("DELETE", "/files/draft.txt?user_id=ana")
 
 
@@ -385,7 +390,7 @@ async def run_on_node(folder: Path, settings: Mapping[str, str], story: Any) -> 
 
 
 def build_note_taker(release: int) -> FakeNoteTaker:
-    """Return the scripted model. For a release that stores cues, it writes those of `recall_story`."""
+    """Return the scripted model. For a release that stores cues, it writes `CUES`."""
     note_taker = FakeNoteTaker()
 
     def answer_with_cues(prompt: str) -> str:
@@ -394,7 +399,7 @@ def build_note_taker(release: int) -> FakeNoteTaker:
             note | {"text": "The user keeps bees in Narvik."} if note["quote"] == SHORT_ANSWER else note
             for note in notes
         ]
-        return json.dumps({"notes": [note | {"cues": recall_story.CUES.get(note["quote"], [])} for note in notes]})
+        return json.dumps({"notes": [note | {"cues": CUES.get(note["quote"], [])} for note in notes]})
 
     note_taker.override = answer_with_cues if release > 3 else None
     return note_taker
@@ -490,82 +495,6 @@ async def write_files_with_keys(folder: Path, target: Path) -> None:
     pack(folder / "data", target / "keyed.tar.xz")
 
 
-async def write_memories(client: StoryClient, *, with_files: bool) -> int:
-    """Write the memories of `recall_story`, and return the log index after its second conversation."""
-    indexes = []
-    for session_id, conversation in recall_story.CONVERSATIONS.items():
-        owner = {"user_id": conversation.user_id, "agent_id": conversation.agent_id}
-        body = {"messages": recall_story.build_messages(conversation), "session": owner}
-        await client("POST", f"/sessions/{session_id}/messages", body)
-        await learn_all(client, conversation.user_id)
-        indexes.append(client.index)
-    messages = [
-        {**message, "id": f"m{number}", "timestamp": f"2025-06-01T17:0{number}:00+02:00"}
-        for number, message in enumerate(recall_story.TOOL_CALLS)
-    ]
-    await client("POST", "/sessions/home-table/messages", {"messages": messages, "session": {"user_id": "ana"}})
-    for owner_path, fact_id, fact in recall_story.FACTS:
-        await client("PUT", f"{owner_path}/core-memory", {"id": fact_id, "fact": fact})
-    for owner_path, statement in recall_story.STATEMENTS:
-        await client("POST", f"{owner_path}/knowledge", {"statements": [statement]})
-    for path, content in recall_story.FILES.items() if with_files else ():
-        await client.upload(path, content)
-    await client("DELETE", "/sessions/home-move/messages/m8")
-    await summarize(client, recall_story.SUMMARIZED_SESSION)
-    return indexes[1]
-
-
-async def send_read(http: aiohttp.ClientSession, request: recall_story.Request, keys: Mapping[str, str]) -> Any:
-    """Return the response to a read of `recall_story`, without what differs from run to run: durations, stores and the log's length."""
-    headers = {"X-API-Key": keys[request.key]}
-    async with http.request(request.method, request.path, json=request.body, headers=headers) as response:
-        assert response.status == 200, (request, await response.text())
-        body = json.loads(
-            await response.read(),
-            object_hook=lambda fields: {n: v for n, v in fields.items() if n not in {"took_ms", "store", "stores"}},
-        )
-    body.pop("index", None)
-    return body
-
-
-async def forget_notes(http: aiohttp.ClientSession, keys: Mapping[str, str]) -> None:
-    """Erase all notes. How they shape a context is meant to improve, so the recorded responses are those without them."""
-    headers = {"X-API-Key": keys["forget"]}
-    for user_id in sorted({each.user_id for each in recall_story.CONVERSATIONS.values()}):
-        async with http.get(f"/users/{user_id}/notes?history=true", headers=headers, raise_for_status=True) as response:
-            notes = (await response.json())["notes"]
-        for note in notes:
-            await http.delete(f"/users/{user_id}/notes/{note['id']}", headers=headers, raise_for_status=True)
-
-
-async def write_recall_files(folder: Path, target: Path, release: int) -> None:
-    """Write the files of a node with every kind of memory, and its contexts and searches. The keys are valid only for these files."""
-    with build_note_taker(release) as note_taker:
-        settings = {**SHORT, **learn_on_request(note_taker)}
-        as_of = await run_on_node(folder, settings, partial(write_memories, with_files=release > 3))
-    keys: dict[str, str] = {}
-    with ServerProcess(folder, find_free_port(), {"SUMMARIZER": "off"}) as server:
-        async with aiohttp.ClientSession(server.url) as http:
-            client = StoryClient(http)
-            owner = await client("POST", "/keys", {"name": "operator", "rights": ["operator"]})
-            http.headers["X-API-Key"] = owner["key"]
-            keys["forget"] = (await client("POST", "/keys", {"name": "forget", "rights": ["read", "forget"]}))["key"]
-            for name, limits in recall_story.KEYS.items():
-                keys[name] = (await client("POST", "/keys", {"name": name, "rights": ["read"], **limits}))["key"]
-        await asyncio.to_thread(server.stop)
-    pack(folder / "data", target / "recall.tar.xz")
-    mode = {"ENGRAM_RECALL_MODE": "strict"} if release > 4 else {}  # guesses are meant to improve
-    with ServerProcess(folder, find_free_port(), {"SUMMARIZER": "off", **mode}) as server:
-        async with aiohttp.ClientSession(server.url) as http:
-            await forget_notes(http, keys)
-            reads = [
-                {"name": name, "request": request, "response": await send_read(http, request, keys)}
-                for name, request in recall_story.list_requests(as_of, with_files=release > 3).items()
-            ]
-    lines = (json.dumps(line, ensure_ascii=False, separators=(",", ":")) + "\n" for line in (keys, *reads))
-    write_compressed(target / "recalls.jsonl.xz", "".join(lines))
-
-
 async def write_recall_model_files(folder: Path, target: Path, release: int) -> None:
     """Write the files of a node whose recall model has read a long history and a file. It needs the models from the hub."""
     has_multilingual = release > 6
@@ -574,7 +503,7 @@ async def write_recall_model_files(folder: Path, target: Path, release: int) -> 
         messages = [{"role": "user", "content": f"Day {day}: {'we walk on. ' * 50}"} for day in range(20)]
         if release > 7:  # a long answer shares the vector of its request
             messages.append({"role": "assistant", "content": "Rest at each hut on the way. " * 80})
-        await client.upload("/files/lease.md?user_id=ana", recall_story.LEASE)
+        await client.upload("/files/lease.md?user_id=ana", LEASE)
         await client("POST", "/sessions/long/messages", {"messages": messages, "session": {"user_id": "ana"}})
         if has_multilingual:
             text = "Wir wandern weiter, und das Wetter ist schön. " * 15
@@ -625,11 +554,9 @@ async def main(target: Path, release: int) -> None:
         await write_cluster_files(Path(scratch) / "cluster", target)
         if release > 1:
             await write_files_with_keys(Path(scratch) / "keyed", target)
-        if release > 2:
-            await write_recall_files(Path(scratch) / "recall", target, release)
         if release > 5:
             await write_recall_model_files(Path(scratch) / "recall_model", target, release)
-        if release == 9:
+        if release > 8:
             await write_team_files(Path(scratch) / "team", target)
 
 

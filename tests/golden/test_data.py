@@ -169,8 +169,9 @@ async def test_what_the_release_kept_private_comes_back_only_when_asked_for(comm
     assert "blue flowerpot" in asked["context"]
 
 
-async def test_the_released_chat_of_a_team_keeps_each_reply_to_as_it_was_sent(tmp_path: Path) -> None:
-    Stored("5c627735").unpack("team.tar.xz", tmp_path)
+@pytest.mark.parametrize("commit", list_releases_since("5c627735"))
+async def test_the_released_chat_of_a_team_keeps_each_reply_to_as_it_was_sent(commit: str, tmp_path: Path) -> None:
+    Stored(commit).unpack("team.tar.xz", tmp_path)
     with ServerProcess(tmp_path, find_free_port(), {"SUMMARIZER": "off", **KEEP_VERSIONS}) as server:
         async with aiohttp.ClientSession(server.url) as http:
             listed = await StoryClient(http)("GET", "/sessions/apollo-channel/messages")
@@ -179,8 +180,9 @@ async def test_the_released_chat_of_a_team_keeps_each_reply_to_as_it_was_sent(tm
     assert links == {each["id"]: each.get("reply_to") for each in TEAM_CHAT}
 
 
-async def test_the_replies_that_a_release_leaked_to_a_team_are_hidden(tmp_path: Path) -> None:
-    Stored("5c627735").unpack("team.tar.xz", tmp_path)
+@pytest.mark.parametrize("commit", list_releases_since("5c627735"))
+async def test_the_replies_to_private_messages_are_hidden_from_a_released_team(commit: str, tmp_path: Path) -> None:
+    Stored(commit).unpack("team.tar.xz", tmp_path)
     question = {"role": "user", "content": "What is new with Ann and Cleo?", "session": {"user_id": "bob"}}
     with ServerProcess(tmp_path, find_free_port(), {"SUMMARIZER": "off", **KEEP_VERSIONS}) as server:
         async with aiohttp.ClientSession(server.url) as http:

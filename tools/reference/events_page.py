@@ -64,8 +64,7 @@ data: {"index":42,"position":0,"type":"MessageAppended",...}
 * An event with a `source_index` is rejected unless that message still exists, so a late worker cannot attach old content to a new message.
 * A message has at most one summary: the first one counts. Deleting a message deletes its summary.
 * An entry with `by` takes effect only if that API key is valid at this point of the log and may write to the session, within `reach`.
-* Nodes of earlier versions cannot decode the events of records, API keys and tenants, `UserForgotten` or `SessionExpired`. These are
-  refused with 409 `nodes_too_old` until all members can decode them. A node stops at an entry that it cannot decode."""
+* A write is refused with 409 `nodes_too_old` while a member could not decode its events. A node stops at an entry that it cannot decode."""
 
 _COMMON_FIELDS = {
     "session_id": "The session. Empty in `UserForgotten`, and in the events of API keys and tenants.",
