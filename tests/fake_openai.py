@@ -23,6 +23,8 @@ from tokenizers.models import WordPiece
 from tokenizers.normalizers import BertNormalizer
 from tokenizers.pre_tokenizers import BertPreTokenizer
 
+from engram.inference.subword_tokenizer import create_encoder
+
 VOCABULARY = Path(__file__).parent / "bert_uncased_vocabulary.txt"
 
 
@@ -33,17 +35,17 @@ def vector(text: str, dimension: int) -> NDArray[np.float32]:
 
 
 @cache
-def _tokenizer() -> Tokenizer:
+def _load_encoder() -> Callable[[str], list[int]]:
     pieces = VOCABULARY.read_text("utf-8").split("\n")[:-1]
     tokenizer = Tokenizer(WordPiece({piece: index for index, piece in enumerate(pieces)}, unk_token="[UNK]"))
     tokenizer.normalizer = BertNormalizer(lowercase=True)
     tokenizer.pre_tokenizer = BertPreTokenizer()
-    return tokenizer
+    return create_encoder(tokenizer.to_str())
 
 
 def token_count(text: str) -> int:
     """Return the token count of `text` for bge, e5 and all-MiniLM: BERT's word pieces plus two special tokens."""
-    return len(_tokenizer().encode(text)) + 2
+    return len(_load_encoder()(text)) + 2
 
 
 class Limits(NamedTuple):
@@ -194,7 +196,7 @@ class FakeOpenAI:
         """Return the part of `text` that fits into `window` and is embedded."""
         if self.window is None or token_count(text) <= self.window:
             return text
-        return text[: _tokenizer().encode(text).offsets[self.window - 3][1]]
+        return text[: _load_encoder()(text).offsets[self.window - 3][1]]
 
     def rows(self, texts: Sequence[str]) -> list[dict[str, object]]:
         """Return the rows of a correct response."""

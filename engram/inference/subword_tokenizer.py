@@ -1,4 +1,7 @@
-"""Adapter for the `tokenizers` package. Its API changed in version 1.0; only this module knows both APIs."""
+"""Adapter for the `tokenizers` package. Its API changed in version 1.0; only this module knows both APIs.
+
+The newest LiteLLM requires a version before 1.0, and `Engram.local` shares its environment with the app.
+"""
 
 import os
 from collections.abc import Callable
@@ -17,7 +20,7 @@ def create_encoder(definition: str, *, add_special_tokens: bool = False) -> Call
     `definition` is the text of a `tokenizer.json`. `add_special_tokens` adds the special tokens that it wants around a text.
     """
     tokenizer: Any = tokenizers.Tokenizer.from_str(definition)
-    make = _create_v1_encoder if hasattr(tokenizer, "compile") else _create_legacy_encoder
+    make = _create_v1_encoder if hasattr(tokenizer, "compile") else _create_v0_encoder
     return make(tokenizer, add_special_tokens=add_special_tokens)
 
 
@@ -33,7 +36,7 @@ def _create_v1_encoder(tokenizer: Any, *, add_special_tokens: bool) -> Callable[
     return ids
 
 
-def _create_legacy_encoder(tokenizer: Any, *, add_special_tokens: bool) -> Callable[[str], list[int]]:
+def _create_v0_encoder(tokenizer: Any, *, add_special_tokens: bool) -> Callable[[str], list[int]]:
     """Before 1.0."""
     tokenizer.no_padding()
     tokenizer.no_truncation()

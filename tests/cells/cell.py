@@ -32,7 +32,7 @@ class Issuer:
 
     def sign_token(self, scope: str) -> str:
         claims = {"iss": "https://login.example", "aud": "engram", "exp": time.time() + 3600, "scope": scope}  # noqa: TID251
-        return jwt.encode(claims, self._key, algorithm="EdDSA", headers={"kid": "drill"})
+        return jwt.encode(claims, jwt.Key.load(self._key, "EdDSA"), algorithm="EdDSA", headers={"kid": "drill"})
 
 
 class Cell:

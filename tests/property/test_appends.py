@@ -38,13 +38,13 @@ def test_what_a_follower_commits_is_what_its_leader_has(
     storage.set_hard_state(HardState(term=LEADER_TERM, vote=0, commit=0))
     log = RaftLog(storage)
     commit = reached = 0
-    for _ in range(data.draw(st.integers(1, 6), "appends")):
-        before = data.draw(st.integers(0, len(leader)), "before")
-        entries = leader[before : data.draw(st.integers(before, len(leader)), "end")]
+    for _ in range(data.draw(st.integers(1, 6), label="appends")):
+        before = data.draw(st.integers(0, len(leader)), label="before")
+        entries = leader[before : data.draw(st.integers(before, len(leader)), label="end")]
         previous_term = leader[before - 1].term if before else 0
         if before < log.committed:  # the follower answers with its commit index
             continue
-        committed = data.draw(st.integers(0, len(leader)), "commit")
+        committed = data.draw(st.integers(0, len(leader)), label="commit")
 
         last_new = log.maybe_append(before, previous_term, entries, committed)
 

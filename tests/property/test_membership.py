@@ -90,7 +90,7 @@ class MembershipWalk(RuleBasedStateMachine):
 
     @rule(data=st.data(), kind=st.sampled_from((ChangeKind.ADD_LEARNER, ChangeKind.REMOVE)), new=st.sampled_from(NODES))
     def exchange_a_voter(self, data: st.DataObject, kind: ChangeKind, new: int) -> None:
-        old = data.draw(st.sampled_from(sorted(self.tracker.members.incoming)), "old")
+        old = data.draw(st.sampled_from(sorted(self.tracker.members.incoming)), label="old")
         self.take(ConfChange(changes=(Change(kind, old), Change(ChangeKind.ADD_VOTER, new))), {})
 
     @rule(changes=CHANGES)
@@ -169,7 +169,7 @@ class MembershipWalk(RuleBasedStateMachine):
     @rule(data=st.data(), is_installed=st.booleans())
     def restart_from_a_base(self, data: st.DataObject, *, is_installed: bool) -> None:
         """A node that starts from any base and folds the changes behind it knows what all others know."""
-        base = data.draw(st.integers(0, len(self.applied)), "base")
+        base = data.draw(st.integers(0, len(self.applied)), label="base")
         members, address_book = self.states[base]
         address_book = decode_address_book(encode_address_book(address_book))
         roster = ClusterMembership(members, address_book)

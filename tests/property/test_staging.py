@@ -59,8 +59,8 @@ class Staging(RuleBasedStateMachine):
     @rule(data=st.data())
     def stage(self, data: st.DataObject) -> None:
         reached = self.reached
-        start = data.draw(st.integers(max(reached - 2, 0), min(reached, len(self.committed))), "start")
-        rows = self.committed[start : data.draw(st.integers(start, len(self.committed)), "end")]
+        start = data.draw(st.integers(max(reached - 2, 0), min(reached, len(self.committed))), label="start")
+        rows = self.committed[start : data.draw(st.integers(start, len(self.committed)), label="end")]
         self.runner.run(self.log.stage_snapshot_entries(rows))
         news = {row.index: row for row in rows if row.index > reached}
         if news:
@@ -70,8 +70,8 @@ class Staging(RuleBasedStateMachine):
     @rule(data=st.data())
     def follow(self, data: st.DataObject) -> None:
         """Take entries of the leader, and commit some of them."""
-        last = data.draw(st.integers(self.commit + 1, len(self.committed)), "last")
-        self.write(self.committed[self.commit : last], data.draw(st.integers(self.commit, last), "commit"))
+        last = data.draw(st.integers(self.commit + 1, len(self.committed)), label="last")
+        self.write(self.committed[self.commit : last], data.draw(st.integers(self.commit, last), label="commit"))
 
     @rule(payloads=st.lists(PAYLOADS, min_size=1, max_size=3))
     def append_uncommitted_entries(self, payloads: list[bytes]) -> None:
@@ -88,7 +88,7 @@ class Staging(RuleBasedStateMachine):
     @precondition(lambda self: self.commit > 0)
     @rule(data=st.data())
     def erase(self, data: st.DataObject) -> None:
-        indexes = data.draw(st.sets(st.integers(1, self.commit), min_size=1, max_size=3), "indexes")
+        indexes = data.draw(st.sets(st.integers(1, self.commit), min_size=1, max_size=3), label="indexes")
         self.runner.run(self.log.rewrite(dict.fromkeys(indexes, b"")))
         for rows in (self.own, self.staged):
             rows |= {index: Entry(rows[index].term, index) for index in indexes & rows.keys()}
@@ -96,7 +96,7 @@ class Staging(RuleBasedStateMachine):
     @precondition(lambda self: self.reached > self.commit)
     @rule(data=st.data())
     def install(self, data: st.DataObject) -> None:
-        index = data.draw(st.integers(self.commit + 1, self.reached), "index")
+        index = data.draw(st.integers(self.commit + 1, self.reached), label="index")
         term = self.staged[index].term
         state = HardState(max(self.state.term, term), 0, index)
         self.runner.run(self.log.install_snapshot(snapshot_at(index, term), state))

@@ -39,7 +39,7 @@ class WindowIsTheEndOfTheLog(RuleBasedStateMachine):
 
     @rule(data=st.data(), sizes=sizes)
     def append(self, data: st.DataObject, sizes: list[int]) -> None:
-        first = data.draw(st.integers(self.base + 1, self.last + 1), "first")
+        first = data.draw(st.integers(self.base + 1, self.last + 1), label="first")
         self.term += first <= self.last
         added = [Entry(self.term, first + offset, data=b"d" * size) for offset, size in enumerate(sizes)]
         self.log = {index: entry for index, entry in self.log.items() if index < first}
@@ -53,12 +53,12 @@ class WindowIsTheEndOfTheLog(RuleBasedStateMachine):
     @precondition(lambda self: self.last > self.base)
     @rule(data=st.data())
     def move_base(self, data: st.DataObject) -> None:
-        self.base = data.draw(st.integers(self.base, self.last), "base")
+        self.base = data.draw(st.integers(self.base, self.last), label="base")
         self.window.move_base(self.base)
 
     @rule(data=st.data())
     def trim(self, data: st.DataObject) -> None:
-        up_to = data.draw(st.integers(0, self.last), "up to")
+        up_to = data.draw(st.integers(0, self.last), label="up to")
         before, size = self.first, self.window.size_bytes
         self.window.trim(up_to)
         self.first = self.window.first_index
@@ -72,13 +72,13 @@ class WindowIsTheEndOfTheLog(RuleBasedStateMachine):
 
     @rule(data=st.data())
     def restart(self, data: st.DataObject) -> None:
-        self.base = data.draw(st.integers(self.last, self.last + 3), "base")
+        self.base = data.draw(st.integers(self.last, self.last + 3), label="base")
         self.start_term, self.first, self.log = self.term, self.base + 1, {}
         self.window.reset(self.base, self.start_term)
 
     @rule(data=st.data(), size=st.sampled_from((0, 700)))
     def replace(self, data: st.DataObject, size: int) -> None:
-        indexes = data.draw(st.sets(st.integers(0, self.last + 1), max_size=4), "indexes")
+        indexes = data.draw(st.sets(st.integers(0, self.last + 1), max_size=4), label="indexes")
         for index in indexes & self.log.keys():
             self.log[index] = Entry(self.log[index].term, index, data=b"r" * size)
         self.window.replace_payloads(dict.fromkeys(indexes, b"r" * size))

@@ -62,7 +62,7 @@ def test_tenant_usage_matches_a_recount_after_crashes_and_replays(
             await store.apply(log.committed[start : start + every])
             while await Eraser.offline(log, store).erase_log_batch():
                 pass
-            if data.draw(st.booleans(), "the process is killed"):
+            if data.draw(st.booleans(), label="the process is killed"):
                 files, runs = folder.parent / f"run-{runs}", runs + 1
                 shutil.copytree(folder, files)
                 await store.close()

@@ -19,7 +19,7 @@ import msgspec
 
 from engram.api.auth.claims import IssuerPolicy, TokenGrant, parse_claims
 from engram.api.auth.rights import Access
-from engram.api.auth.tokens import ED25519, TOKEN_CACHE_SIZE, check_validity_period, load_jws
+from engram.api.auth.tokens import ED25519, TOKEN_CACHE_SIZE, check_validity_period, verify_signature
 from engram.errors import ConfigError, UnauthenticatedError
 from engram.util.clock import Clock
 from engram.util.lru import LRU
@@ -237,20 +237,11 @@ async def _fetch_jwks(url: str, context: ssl.SSLContext, proxy: str | None) -> b
         raise ValueError(f"it sends {JWKS_BYTES_MAX} bytes or more")
 
 
-def _verify_signature(text: str, key: PublishedKey) -> bytes:
-    """Verify the signature of a token, and return its claims as JSON; raises UnauthenticatedError when it is wrong."""
-    import jwt  # noqa: PLC0415 - see `load_jws`
-
-    try:
-        claims: bytes = load_jws(checks_key_length=True).decode(text, key.public_key, algorithms=key.algorithms)
-    except jwt.PyJWTError, RecursionError:
-        raise UnauthenticatedError("the token is not signed with the key that it names") from None
-    return claims
 
 
 def _parse_jwk(jwk: Mapping[str, Any]) -> PublishedKey | None:
     """Return a published key; None: it is invalid, or not for signatures with one of ALGORITHMS."""
-    import jwt  # noqa: PLC0415 - see `load_jws`
+    import jwt  # noqa: PLC0415 - see `tokens.load_jws`
 
     if jwk.get("use", "sig") != "sig":
         return None

@@ -4,10 +4,11 @@ A token is a JWT (EdDSA) whose `kid` is the id of the key, signed with the key's
 of the key, and it is invalid as soon as the key is. The log records a token's writes under the id of that key.
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
+from contextlib import suppress
 from functools import cache
 from hashlib import sha256
-from typing import TYPE_CHECKING, Annotated, Final, NamedTuple
+from typing import TYPE_CHECKING, Annotated, Any, Final, NamedTuple
 
 import msgspec
 from msgspec import UNSET, Meta, UnsetType
@@ -59,11 +60,11 @@ class VerifiedToken(NamedTuple):
 
 
 @cache
-def load_jws(*, checks_key_length: bool = False) -> jwt.PyJWS:
+def load_jws() -> jwt.PyJWS:
     """Return a signer and verifier of JWTs that knows Ed25519 by both names. The first call imports its libraries, in some 70 ms."""
     import jwt  # noqa: PLC0415 - a node that gets no token never needs it
 
-    jws = jwt.PyJWS(options={"enforce_minimum_key_length": True} if checks_key_length else None)
+    jws = jwt.PyJWS(options={"enforce_minimum_key_length": True})
     jws.register_algorithm(ED25519, jwt.algorithms.OKPAlgorithm())
     return jws
 
@@ -73,9 +74,23 @@ _claims_decoder = msgspec.json.Decoder(TokenClaims)
 
 def sign_token(signer: TokenSigner, claims: TokenClaims) -> str:
     """Return a token."""
-    return load_jws().encode(
-        msgspec.json.encode(claims), signer.private_key, algorithm=ALGORITHM, headers={"kid": signer.key_id}
-    )
+    import jwt  # noqa: PLC0415 - see `load_jws`
+
+    key = jwt.Key.load(signer.private_key, ALGORITHM)
+    return load_jws().encode(msgspec.json.encode(claims), key, algorithm=ALGORITHM, headers={"kid": signer.key_id})
+
+
+def verify_signature(text: str, public_key: Any, algorithms: Sequence[str]) -> bytes:
+    """Return the claims of a token as JSON; raises UnauthenticatedError unless this key has signed it with one of `algorithms`."""
+    import jwt  # noqa: PLC0415 - see `load_jws`
+
+    jws = load_jws()
+    with suppress(jwt.PyJWTError, RecursionError):
+        algorithm = jws.get_unverified_header(text).get("alg")
+        if algorithm in algorithms:
+            claims: bytes = jws.decode(text, jwt.Key.load(public_key, algorithm, jws=jws), algorithms=algorithms)
+            return claims
+    raise UnauthenticatedError("the token is not signed with the key that it names")
 
 
 def token_key_id(text: str) -> str | None:
@@ -125,16 +140,11 @@ def check_validity_period(not_before_s: float, expires_s: float, now_ms: int) ->
 
 
 def _decode_token(text: str, public_key: bytes) -> TokenClaims:
-    import jwt  # noqa: PLC0415 - see `load_jws`
-
+    claims = verify_signature(text, load_public_key(public_key), (ALGORITHM, ED25519))
     try:
-        return _claims_decoder.decode(
-            load_jws().decode(text, load_public_key(public_key), algorithms=[ALGORITHM, ED25519])
-        )
-    except msgspec.MsgspecError as error:
+        return _claims_decoder.decode(claims)
+    except (msgspec.MsgspecError, RecursionError) as error:
         raise UnauthenticatedError(f"the claims of the token are invalid: {error}") from None
-    except jwt.PyJWTError, RecursionError:
-        raise UnauthenticatedError("the token is not signed with the key that it names") from None
 
 
 def restrict_access(access: Access, claims: TokenClaims) -> Access:

@@ -46,7 +46,7 @@ def build_public_jwk(algorithm: str, kid: str) -> dict[str, Any]:
 
 def sign_token(algorithm: str = "EdDSA", kid: str | None = None, **claims: Any) -> str:
     payload = {"iss": NAME, "aud": AUDIENCE, "exp": NOW_MS // 1000 + 600, "scope": "openid engram:read", **claims}
-    return jwt.encode(payload, SIGNERS[algorithm], algorithm=algorithm, headers={"kid": kid or algorithm})
+    return jwt.encode(payload, jwt.Key.load(SIGNERS[algorithm], algorithm), algorithm=algorithm, headers={"kid": kid or algorithm})
 
 
 class Clock(StoppedClock):
@@ -176,8 +176,8 @@ async def test_ed25519_may_have_the_name_of_rfc_9864(publisher: Publisher, issue
     publisher.keys = [{**build_public_jwk("EdDSA", "new"), "alg": "Ed25519"}]
     await issuer.refresh_keys()
     named = load_jws().encode(
-        jwt.PyJWS().decode(sign_token(), SIGNERS["EdDSA"].public_key(), algorithms=["EdDSA"]),
-        SIGNERS["EdDSA"], algorithm="Ed25519", headers={"kid": "new"},
+        jwt.PyJWS().decode(sign_token(), jwt.Key.load(SIGNERS["EdDSA"].public_key(), "EdDSA"), algorithms=["EdDSA"]),
+        jwt.Key.load(SIGNERS["EdDSA"], "Ed25519", jws=load_jws()), algorithm="Ed25519", headers={"kid": "new"},
     )  # fmt: skip
 
     assert issuer.verify_token(named, "new").rights == {"read"}
