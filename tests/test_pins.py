@@ -2,6 +2,7 @@
 
 import re
 import tomllib
+from itertools import chain
 from pathlib import Path
 
 import pytest
@@ -50,22 +51,34 @@ def test_make_serve_installs_every_dependency_within_its_bounds(folder: Path) ->
     assert unmet == [], "run `make pins ARGS=--keep`"
 
 
-def test_the_pins_have_what_only_the_python_of_debian_12_needs() -> None:
-    assert "async-timeout" in read_versions("runtime", python_full_version="3.11.2")
-    assert "async-timeout" not in read_versions("runtime", python_full_version="3.11.3")
+@pytest.mark.parametrize("folder", [PROJECT, PROJECT / "client"], ids=["server", "client"])
+def test_each_lower_bound_is_a_release_that_the_tests_run_with(folder: Path) -> None:
+    project = tomllib.loads((folder / "pyproject.toml").read_text())["project"]
+    requirements = map(Requirement, chain(project["dependencies"], *project["optional-dependencies"].values()))
+    bounds = {(each.name, bound.version) for each in requirements for bound in each.specifier if bound.operator == ">="}
+    pins = "".join((PROJECT / "requirements" / f"{name}.txt").read_text() for name in ("dev", "frameworks", "peers"))
+
+    untested = [
+        f"{name}>={version}"
+        for name, version in sorted(bounds)
+        if not re.search(rf"^{canonicalize_name(name)}=={re.escape(version)}\b", pins, re.MULTILINE)
+    ]
+
+    assert bounds
+    assert untested == [], "raise these bounds to the pinned versions"
 
 
 @pytest.mark.parametrize(
     ("python", "system", "machine", "kernel", "has_wheel"),
     [
-        ("3.11.0", "linux", "x86_64", "#1 SMP Debian 6.1.0", True),
+        ("3.14.0", "linux", "x86_64", "#1 SMP Debian 6.1.0", True),
         ("3.14.0", "linux", "aarch64", "#22-Ubuntu SMP", True),
         ("3.15.0", "linux", "x86_64", "#1 SMP Debian 6.1.0", False),
-        ("3.12.0", "win32", "AMD64", "10.0.22631", True),
-        ("3.12.0", "darwin", "arm64", "Darwin Kernel Version 23.0.0: Fri Sep 15", True),
-        ("3.12.0", "darwin", "arm64", "Darwin Kernel Version 22.6.0: Wed Jul  5", False),
-        ("3.12.0", "darwin", "arm64", "", False),
-        ("3.12.0", "darwin", "x86_64", "Darwin Kernel Version 23.0.0: Fri Sep 15", False),
+        ("3.14.0", "win32", "AMD64", "10.0.22631", True),
+        ("3.14.0", "darwin", "arm64", "Darwin Kernel Version 23.0.0: Fri Sep 15", True),
+        ("3.14.0", "darwin", "arm64", "Darwin Kernel Version 22.6.0: Wed Jul  5", False),
+        ("3.14.0", "darwin", "arm64", "", False),
+        ("3.14.0", "darwin", "x86_64", "Darwin Kernel Version 23.0.0: Fri Sep 15", False),
     ],
 )
 def test_onnxruntime_is_required_only_where_it_has_a_wheel(

@@ -23,10 +23,7 @@ TYPO_SIMILARITY_MIN = 0.85
 """How close a name in `.env` must be to one of ours before it is taken for a typo: 1 is equal."""
 
 GIVEN_NAMES_VARIABLE: Final = "SETTINGS_GIVEN"
-"""Variable with the names, separated by commas, that an app set for the node that it starts. A typo in one of them is an error.
-
-It does not have our prefix, so that earlier versions ignore it.
-"""
+"""Variable with the names, separated by commas, that an app set for the node that it starts. A typo in one of them is an error."""
 
 LIBRARY_PREFIXES: Final = ("HF_", "AWS_", "AZURE_", "GOOGLE_", "OTEL_RESOURCE_ATTRIBUTES")
 """Beginnings of the names that libraries read from the process's environment: the model hub's client, LanceDB, OpenTelemetry."""
@@ -123,23 +120,13 @@ class EnvironmentReader:
     def _resolve_path(self, name: str) -> str:
         """Return the path in the setting `name`, with `~` and variables replaced.
 
-        If the path exists exactly as it is written, it stays so: earlier versions made such folders.
-
         Raises:
-            ValueError: It is no valid path.
+            ValueError: It is no valid path, or there is a folder of just that name, whose data would be passed over.
         """
-        raw, value = self._raw_values[name].strip(), self._values[name]
-        try:
-            expanded = expand_path(value, {**self._raw_values, **self._values})
-        except ValueError:
-            if Path(raw).exists():
-                return raw
-            raise
+        raw = self._raw_values[name].strip()
+        expanded = expand_path(self._values[name], {**self._raw_values, **self._values})
         if expanded != raw and Path(raw).exists():
-            self.warnings.append(
-                f"{name} is taken literally, since {Path(raw).absolute()} is there: move that to {expanded}"
-            )
-            return raw
+            raise ValueError(f"it means {expanded}, but there is also {Path(raw).absolute()}: move that there")
         return expanded
 
     def check(self, condition: bool, problem: str) -> None:  # noqa: FBT001 - reads like an assertion

@@ -9,7 +9,7 @@ EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
 DAY_MS: Final = 86_400_000
 
 CLOCK_TICK_S: Final = max(0.002, 3 * time.get_clock_info("time").resolution)
-"""After a sleep of this length `now_ms` has advanced. Before Python 3.13 the clocks and timers of Windows advance every 16 ms."""
+"""After a sleep of this length `now_ms` has advanced."""
 
 
 class Clock(Protocol):

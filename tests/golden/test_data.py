@@ -12,6 +12,7 @@ import pytest
 
 from tests.cli.conftest import Run
 from tests.cli.data_folder import DataFolder
+from tests.golden.released_digests import compute_released_digests
 from tests.golden.releases import KEEP_VERSIONS, RELEASES, Stored, list_releases_since
 from tests.golden.story import KEYED_ERASURES, SEARCHES, TEAM_CHAT, StoryClient
 from tests.server_process import ServerProcess, find_free_port
@@ -48,12 +49,13 @@ def test_released_data_verifies_and_has_the_same_digests(
 ) -> None:
     take(stored, folder, run)
 
-    now = run("replay", "--to", str(stored.responses["index"]), "--json")
     checked = run("verify")
+    rebuilt = run("rebuild", "projections")
     exported = run("export", "-")
 
-    digests = json.loads(now.out)["digests"]  # also of what that version did not have yet
-    assert {name: digests[name] for name in stored.responses["digests"]} == stored.responses["digests"]
+    assert rebuilt.code == 0, rebuilt.err
+    digests = stored.responses["digests"]
+    assert compute_released_digests(folder.path / "projections.db", digests) == digests
     assert checked.code == 0, checked.err
     assert exported.out.splitlines()[1:-1] == stored.read("export.jsonl.xz").splitlines()[1:-1]
 

@@ -1,12 +1,13 @@
-"""The README's first steps work in a clone of the last commit, on the system's Python and the newest: `make pythons`.
+"""The README's first steps work in a clone of the last commit, on the project's Python and the newest: `make pythons`.
 
-Debian 12 has 3.11.2, which needs other packages than later versions, and lacks some of their library and their fixes.
+The client also works on the oldest Python that it supports.
 """
 
 import os
 import shutil
 import signal
 import subprocess
+import sys
 import urllib.request
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
@@ -15,37 +16,34 @@ from pathlib import Path
 import pytest
 
 from engram_client import Engram
-from tests.docs.pages import check_page
-from tests.server_process import PROJECT, find_free_port
+from tests.client import test_pages
+from tests.docs.pages import check_page, code_blocks, mask_variable_parts
+from tests.server_process import PROJECT, ServerProcess, find_free_port
 
-pytestmark = [pytest.mark.drill, pytest.mark.timeout(1800), pytest.mark.linux("it uses the distribution's Python")]
+pytestmark = [
+    pytest.mark.drill,
+    pytest.mark.timeout(1800),
+    pytest.mark.linux("it runs make, and kills its process group"),
+]
 
-SYSTEM_PYTHON = Path("/usr/bin/python3")
 
 OUTER_VARIABLES = ("MAKE", "MFLAGS", "ARGS", "PYTEST_", "PYTHON", "ENGRAM_", "THOROUGH")
 """Prefixes of what the outer make and pytest, or their user, would pass on to those of the clone."""
 
 
-def find_system_python() -> Path:
-    check = "import ensurepip, sys; sys.exit(sys.version_info < (3, 11))"
-    if not SYSTEM_PYTHON.exists() or subprocess.run([SYSTEM_PYTHON, "-c", check], check=False).returncode:
-        pytest.skip(f"NOT CHECKED: {SYSTEM_PYTHON} must be 3.11 or newer, with venv (apt install python3-venv)")
-    return SYSTEM_PYTHON
-
-
-def install_newest_python(folder: Path) -> Path:
+def install_python(folder: Path, package: str) -> Path:
     if shutil.which("micromamba") is None:
-        pytest.skip("NOT CHECKED: the newest Python needs micromamba (see mamba.readthedocs.io)")
-    source = ["--override-channels", "-c", "conda-forge", "python"]
+        pytest.skip("NOT CHECKED: another Python needs micromamba (see mamba.readthedocs.io)")
+    source = ["--override-channels", "-c", "conda-forge", package, "pip"]
     subprocess.run(["micromamba", "create", "--yes", "--quiet", "--prefix", folder, *source], check=True)
     return folder / "bin" / "python"
 
 
-@pytest.fixture(scope="module", params=["system", "newest"])
+@pytest.fixture(scope="module", params=["this", "newest"])
 def python(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Path:
-    if request.param == "system":
-        return find_system_python()
-    return install_newest_python(tmp_path_factory.mktemp("newest") / "python")
+    if request.param == "this":
+        return Path(sys.executable).resolve()
+    return install_python(tmp_path_factory.mktemp("newest") / "python", "python")
 
 
 @pytest.fixture(scope="module")
@@ -86,7 +84,6 @@ def test_make_serve_starts_a_node_and_the_chat_of_the_readme_works(clone: Path, 
         wait_ready(make, f"http://{address}")
         check_page(clone / "README.md", tmp_path, installed)
         with Engram(f"http://{address}") as engram:
-            # A possessive group misread this sentence on 3.11.2.
             engram.user("ann").session("monday").add("My daughter turns 10 on the 3rd of May.")
             chat = engram.user("ann").session("friday")
             chat.add("What could I give my daughter?")
@@ -100,3 +97,16 @@ def test_make_serve_starts_a_node_and_the_chat_of_the_readme_works(clone: Path, 
 def test_make_test_passes(clone: Path, python: Path) -> None:
     with start_make("test", clone, python) as make:
         assert make.wait() == 0
+
+
+def test_the_client_runs_the_guides_on_python_3_11(tmp_path: Path) -> None:
+    python = install_python(tmp_path / "python", "python=3.11")
+    subprocess.run([python, "-m", "pip", "install", "--quiet", f"{PROJECT / 'client'}[mcp]"], check=True)
+    modules = "engram_client.mcp.command, engram_hooks.command, engram_hooks.hook"
+    subprocess.run([python, "-c", f"import {modules}"], cwd=tmp_path, check=True)
+
+    for name in ("chat", "privacy", "mem0"):
+        page = PROJECT / "docs" / f"{name}.md"
+        with ServerProcess(tmp_path / name, find_free_port()) as node:
+            printed = test_pages.run(page, node.url, tmp_path, python)
+        assert mask_variable_parts(printed) == mask_variable_parts(code_blocks(page, "text"))

@@ -1,7 +1,7 @@
 """Installs engram for Windows under Wine, and runs programs there.
 
 Python comes from conda-forge, and the libraries are the wheels for Windows of the pinned versions. Both stay in `.venv/wine`.
-`WINE_PYTHON=3.11` chooses another version of Python.
+`WINE_PYTHON=3.15` chooses another version of Python.
 """
 
 import os
@@ -21,7 +21,7 @@ from typing import Self
 
 from tests.server_process import PROJECT
 
-PYTHON_VERSION = os.environ.get("WINE_PYTHON", "3.13")
+PYTHON_VERSION = os.environ.get("WINE_PYTHON", "3.14")
 
 USER_FOLDER = "Zoë 李 Lee"
 """Has a space, a letter of the legacy code page, and one outside it."""

@@ -191,26 +191,15 @@ class TestPaths:
     def test_windows_drive_is_rejected_for_lancedb(self) -> None:
         assert "of this system" in problems({"LANCE_DB_PATH": "C:/engram"})[0]
 
-    @pytest.mark.parametrize("value", ["~/memory", "'memory'", "me#m $ory", "mem\\ory"])
-    def test_existing_folder_with_the_literal_name_is_used(
-        self, value: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-    ) -> None:
-        monkeypatch.chdir(tmp_path)
-        Path(value).mkdir(parents=True)
-
-        assert Config.from_env({"ENGRAM_DATA_DIR": value}).data_dir == Path(value)
-
-    def test_literal_folder_causes_a_warning_if_expansion_differs(
+    def test_a_folder_with_the_literal_name_is_not_passed_over(
         self, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
     ) -> None:
         monkeypatch.chdir(tmp_path)
         Path("~/memory").mkdir(parents=True)
 
-        (warning,) = Config.from_env({"HOME": "/home/ada", "ENGRAM_DATA_DIR": "~/memory"}).warnings
+        (problem,) = problems({"HOME": "/home/ada", "ENGRAM_DATA_DIR": "~/memory"})
 
-        assert warning == (
-            f"ENGRAM_DATA_DIR is taken literally, since {tmp_path}/~/memory is there: move that to /home/ada/memory"
-        )
+        assert f"it means /home/ada/memory, but there is also {tmp_path}/~/memory: move that there" in problem
 
     def test_url_is_not_expanded_as_a_path(self) -> None:
         assert Config.from_env({"LANCE_DB_PATH": "az://$web/a%20b%20"}).lance_uri == "az://$web/a%20b%20"

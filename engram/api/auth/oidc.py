@@ -132,7 +132,8 @@ class OidcIssuer:
         digest = sha256(text.encode("utf-8", "surrogateescape")).digest()
         grant = self._grant_cache.get(digest)
         if grant is None:
-            grant = parse_claims(_verify_signature(text, self._keys[key_id]), self.policy)
+            key = self._keys[key_id]
+            grant = parse_claims(verify_signature(text, key.public_key, key.algorithms), self.policy)
         check_validity_period(grant.not_before_s, grant.expires_s, self._clock.now_ms())
         self._grant_cache.put(digest, grant)
         return grant.access
@@ -235,8 +236,6 @@ async def _fetch_jwks(url: str, context: ssl.SSLContext, proxy: str | None) -> b
         except asyncio.IncompleteReadError as error:
             return error.partial
         raise ValueError(f"it sends {JWKS_BYTES_MAX} bytes or more")
-
-
 
 
 def _parse_jwk(jwk: Mapping[str, Any]) -> PublishedKey | None:

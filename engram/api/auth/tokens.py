@@ -86,7 +86,7 @@ def verify_signature(text: str, public_key: Any, algorithms: Sequence[str]) -> b
 
     jws = load_jws()
     with suppress(jwt.PyJWTError, RecursionError):
-        algorithm = jws.get_unverified_header(text).get("alg")
+        algorithm = str(jws.get_unverified_header(text).get("alg"))
         if algorithm in algorithms:
             claims: bytes = jws.decode(text, jwt.Key.load(public_key, algorithm, jws=jws), algorithms=algorithms)
             return claims

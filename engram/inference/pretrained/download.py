@@ -3,7 +3,7 @@
 That client cannot be interrupted, and some of its requests have no timeout. So it runs in a child process, which is
 killed when nothing arrives any more, or when this process stops. It does not resume, so partial files are removed.
 
-`HF_HUB_DOWNLOAD_TIMEOUT` and `HF_HUB_ETAG_TIMEOUT` can lengthen the wait. A login that `hf auth login` has saved is not
+`HF_HUB_DOWNLOAD_TIMEOUT` and `HF_HUB_ETAG_TIMEOUT` can lengthen the wait, up to a day. A login that `hf auth login` has saved is not
 sent for the default models.
 """
 
@@ -26,6 +26,9 @@ from engram.util import system
 
 STALL_S: Final = 60.0
 """A download fails after so long without progress. There is no limit on the whole: a slow line is no failure."""
+
+TIMEOUT_S_MAX: Final = 86_400
+"""Caps the timeouts that the environment gives the hub's client: those of a few weeks overflow in its sockets."""
 
 CHUNK_BYTES: Final = 256 * 1024
 """The least that counts as progress. The client's own 10 MB take a slow line more than STALL_S."""
@@ -87,8 +90,13 @@ def download_files(name: str, revision: str, files: Sequence[str], *, uses_login
 
     if constants.HF_HUB_OFFLINE:
         return _get_snapshot(name, revision, files, is_local=False)  # for the client's explanation
+    # Users raise these two for a mirror that fetches a whole file before it answers.
+    download_timeout_s = min(constants.HF_HUB_DOWNLOAD_TIMEOUT, TIMEOUT_S_MAX)
+    etag_timeout_s = min(constants.HF_HUB_ETAG_TIMEOUT, TIMEOUT_S_MAX)
     environ = {
         **os.environ,
+        "HF_HUB_DOWNLOAD_TIMEOUT": str(download_timeout_s),
+        "HF_HUB_ETAG_TIMEOUT": str(etag_timeout_s),
         "PYTHONPATH": os.pathsep.join(sys.path),
         "HF_HUB_CACHE": constants.HF_HUB_CACHE,
         "HF_ENDPOINT": constants.ENDPOINT,
@@ -96,8 +104,7 @@ def download_files(name: str, revision: str, files: Sequence[str], *, uses_login
     }
     if not uses_login and not os.environ.get("HF_TOKEN", "").strip():
         environ["HF_HUB_DISABLE_IMPLICIT_TOKEN"] = "1"  # noqa: S105 - a switch
-    # Users raise these two for a mirror that fetches a whole file before it answers.
-    stall_s = max(STALL_S, constants.HF_HUB_DOWNLOAD_TIMEOUT, constants.HF_HUB_ETAG_TIMEOUT)
+    stall_s = max(STALL_S, download_timeout_s, etag_timeout_s)
     arguments = ["-P", "-m", __name__, name, revision, *files]
     try:
         with start_python(arguments, environ, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as process:
@@ -179,7 +186,7 @@ def _get_snapshot(name: str, revision: str, files: Sequence[str], *, is_local: b
 
     try:
         return Path(snapshot_download(name, revision=revision, allow_patterns=[*files], local_files_only=is_local))
-    except Exception as error:  # its HTTP client has other errors in each of its major versions
+    except Exception as error:  # it passes on the errors of its HTTP client and of the file system
         reason = " ".join(str(error).split())[:REASON_CHARACTERS].rstrip(".")
         raise DownloadError(reason or type(error).__name__) from error
 

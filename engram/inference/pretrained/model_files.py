@@ -11,8 +11,6 @@ import msgspec
 from engram.errors import ConfigError
 from engram.inference.pretrained.download import (
     DownloadError,
-    DownloadStalledError,
-    DownloadStoppedError,
     check_free_space,
     download_files,
     find_cached_folder,
@@ -76,36 +74,17 @@ def resolve_model_folder(
     if folder.is_absolute() or location.startswith("."):
         raise ConfigError(f"there is no folder {location} to load a pretrained model from")
     name, _, revision = location.partition("@")
-    # `main` after the pinned revision: earlier versions downloaded that, and a mirror may have nothing else.
-    revisions = [revision] if revision else [PINNED_REVISIONS[name], "main"] if name in PINNED_REVISIONS else ["main"]
+    revision = revision or PINNED_REVISIONS.get(name, "main")
     remove_partial_files(name)  # of a process that was killed
-    for revision in revisions:
-        with suppress(ConfigError):
-            cached = find_cached_folder(name, revision, DOWNLOAD_PATTERNS)
-            if not _missing_files(cached, required_files, weights):
-                return cached
+    with suppress(ConfigError):
+        cached = find_cached_folder(name, revision, DOWNLOAD_PATTERNS)
+        if not _missing_files(cached, required_files, weights):
+            return cached
     if not downloads:
         raise ConfigError(f"the pretrained model {location} is not on this machine")
     check_free_space(name, free_bytes_min)
     _log.info("downloading a pretrained model", extra={"model": location})
-    return _download_first_available(name, revisions, required_files, weights, check)
-
-
-def _download_first_available(
-    name: str,
-    revisions: Sequence[str],
-    required_files: Sequence[str],
-    weights: Sequence[str],
-    check: Callable[[Path], object],
-) -> Path:
-    for revision in revisions[:-1]:
-        try:
-            return _download(name, revision, required_files, weights, check)
-        except DownloadStalledError, DownloadStoppedError:
-            raise  # another revision would fare no better
-        except ConfigError:
-            continue
-    return _download(name, revisions[-1], required_files, weights, check)
+    return _download(name, revision, required_files, weights, check)
 
 
 def model_name(folder: Path, location: str) -> str:

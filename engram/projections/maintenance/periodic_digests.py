@@ -69,7 +69,7 @@ class Digests(NamedTuple):
         return {name: int(each, 16) & LOW_32_BITS for name, each in self.by_model.items()}
 
 
-EMPTY_DIGESTS: Final = Digests(0, {model.name: "0" for model in READ_MODELS if not model.is_new_table})
+EMPTY_DIGESTS: Final = Digests(0, {model.name: "0" for model in READ_MODELS})
 """What a gauge shows before the first pass."""
 
 

@@ -35,10 +35,6 @@ class ReadModel(NamedTuple):
     columns: Sequence[str]
     identity: Sequence[str]
     """Columns that tell the rows of one entry apart, where the key is a slot."""
-    added_column_counts: Sequence[int] = ()
-    """How many columns each version added at the end. Earlier nodes come to the same digest as long as those are NULL."""
-    is_new_table: bool = False
-    """Whether nodes of earlier versions lack it. It has a digest only when it has rows, so those nodes come to the same digests."""
 
     @property
     def is_keyed_by_slot(self) -> bool:
@@ -63,15 +59,6 @@ class ReadModel(NamedTuple):
         """Return a row in a form that is equal in all stores whose reads have the same results."""
         return (slot_log_index(row[0]), *row[1:]) if self.is_keyed_by_slot else row
 
-    def row_for_digest(self, row: Row) -> Row:
-        """Return the part of a row that is digested. It is the same on older nodes, unless the row has values in columns that they lack."""
-        row = self.normalize_row(row)
-        for count in reversed(self.added_column_counts):
-            if row[-count:].count(None) < count:
-                break
-            row = row[:-count]
-        return row
-
     def column_value(self, row: Row, column: str) -> Any:
         """Return one column of a row; the name is without the table's."""
         names = [name.split(".")[-1].strip('"') for name in (*self.key, *self.columns)]
@@ -93,17 +80,16 @@ _TEXT_EXISTS: Final = f"""source_index = iif(v.name = '',
 READ_MODELS: Final[Collection[ReadModel]] = (
     ReadModel(
         "sessions",
-        "(SELECT *, nullif(record_count, 0) AS records FROM sessions) s LEFT JOIN profiles p ON p.session_key = s.session_key",
+        "sessions s LEFT JOIN profiles p ON p.session_key = s.session_key",
         "true",
         ("s.session_key",),
         _split_columns(
             "tenant session_id agent_id user_id metadata agent_hash user_hash visibility created_at_ms updated_at_ms"
             " updated_index message_count fact_count token_count pending_embeddings abandoned_embeddings next_ordinal"
             " vectors_index deletions summary_count summarized_count conversation_ordinal given_up_ordinal stranded_count"
-            " records"
+            " record_count"
         ),
         (),
-        added_column_counts=(1,),
     ),
     ReadModel(
         "messages",
@@ -115,7 +101,6 @@ READ_MODELS: Final[Collection[ReadModel]] = (
             " model data original utc_offset_min private"
         ),
         ("session_key", "ordinal"),
-        added_column_counts=(3, 1),
     ),
     ReadModel(
         "vectors",
@@ -139,29 +124,22 @@ READ_MODELS: Final[Collection[ReadModel]] = (
     ),
     ReadModel(
         RECORDS.name,
-        f"(SELECT *, nullif(changed_slot, slot) >> {ENTRY_BITS} AS changed_index, nullif(changed_at_ms, at_ms) AS changed_ms,"
-        " message_id || other_message_ids AS message_ids FROM records)",
+        f"(SELECT *, changed_slot >> {ENTRY_BITS} AS changed_index FROM records)",
         "session_key > 0",
         (SLOT,),
         _split_columns(
-            "session_key name collection key value paths message_ids expires_at_ms at_ms size_bytes begun_index created_at_ms"
-            " changed_index changed_ms"
+            "session_key name collection key value paths message_id other_message_ids expires_at_ms at_ms size_bytes begun_index created_at_ms"
+            " changed_index changed_at_ms"
         ),
         RECORDS.identity_columns,
-        added_column_counts=(2,),
-        is_new_table=True,
     ),
     ReadModel(
         "recall_vectors",
         "recall_vectors v",
         f"v.session_key > 0 AND {_SESSION_EXISTS} AND {_TEXT_EXISTS}",
         (SLOT,),
-        _split_columns(
-            "session_key name number source_index is_last vectors nullif(model,'minilm') nullif(shares_previous,0)"
-        ),
+        _split_columns("session_key name number source_index is_last vectors model shares_previous"),
         (),
-        added_column_counts=(1, 1),
-        is_new_table=True,
     ),
     ReadModel("setbacks", "setbacks", "true", ("session_key", "log_index", "ordinal"), ("next_ordinal",), ()),
     ReadModel(
@@ -171,7 +149,6 @@ READ_MODELS: Final[Collection[ReadModel]] = (
         ("session_key", "message_id"),
         ("private_ordinal",),
         (),
-        added_column_counts=(1,),
     ),
     ReadModel(
         "timeline",
@@ -184,12 +161,11 @@ READ_MODELS: Final[Collection[ReadModel]] = (
     ReadModel("tenants", "holdings", "true", ("tenant",), ("sessions", "messages", "text_bytes"), ()),
     ReadModel(
         "totals",
-        "(SELECT *, nullif(records, 0) AS records_there FROM state)",
+        "state",
         "true",
         ("only_row",),
-        _split_columns("sessions messages facts pending abandoned summaries records_there"),
+        _split_columns("sessions messages facts pending abandoned summaries records"),
         (),
-        added_column_counts=(1,),
     ),
 )
 

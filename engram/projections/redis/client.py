@@ -301,8 +301,7 @@ class RedisStore:
                 url,
                 max_connections=connections,
                 timeout=STEP_TIMEOUT_S,
-                # Its own deadlines make a task of every command, and can lose a cancellation on the way (Python 3.11's
-                # wait_for); there is one around each step instead.
+                # Its own deadlines cost a timer for every command; there is one around each step instead.
                 socket_timeout=None,
                 socket_connect_timeout=CONNECT_TIMEOUT_S,
                 socket_keepalive=True,

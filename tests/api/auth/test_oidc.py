@@ -46,7 +46,9 @@ def build_public_jwk(algorithm: str, kid: str) -> dict[str, Any]:
 
 def sign_token(algorithm: str = "EdDSA", kid: str | None = None, **claims: Any) -> str:
     payload = {"iss": NAME, "aud": AUDIENCE, "exp": NOW_MS // 1000 + 600, "scope": "openid engram:read", **claims}
-    return jwt.encode(payload, jwt.Key.load(SIGNERS[algorithm], algorithm), algorithm=algorithm, headers={"kid": kid or algorithm})
+    return jwt.encode(
+        payload, jwt.Key.load(SIGNERS[algorithm], algorithm), algorithm=algorithm, headers={"kid": kid or algorithm}
+    )
 
 
 class Clock(StoppedClock):

@@ -22,7 +22,12 @@ def sign_token(key: str, *, alg: str = "EdDSA", kid: str | None = None, **claims
         number = 62 * number + BASE_62.index(digit)
     signer: Any = Ed25519PrivateKey.from_private_bytes(number.to_bytes(32, "big"))
     payload = {"exp": NOW_S + 3600, **claims}
-    return jwt.encode(payload, jwt.Key.load(signer if alg == "EdDSA" else "x" * 32, alg), algorithm=alg, headers={"kid": kid or key_id})
+    return jwt.encode(
+        payload,
+        jwt.Key.load(signer if alg == "EdDSA" else "x" * 32, alg),
+        algorithm=alg,
+        headers={"kid": kid or key_id},
+    )
 
 
 async def test_a_token_has_the_rights_of_its_key(keyed: KeyedClient) -> None:

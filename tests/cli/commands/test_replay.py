@@ -82,7 +82,7 @@ def test_sessions_are_printed_as_a_table(folder: DataFolder, run: Run) -> None:
     assert "entry 6 (2023-11-14T22:13:20.000Z)" in result.out
     assert re.search(r"^ +2 +3 +1 +27 \S+ s1$", result.out, re.MULTILINE)
     assert "2 sessions, 4 messages, 1 fact\n" in result.out
-    assert result.out.count("digest of") == sum(not model.is_new_table for model in READ_MODELS)
+    assert result.out.count("digest of") == len(READ_MODELS)
 
 
 def test_a_session_is_shown_with_the_entries_it_comes_from(folder: DataFolder, run: Run) -> None:

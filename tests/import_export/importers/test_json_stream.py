@@ -1,5 +1,4 @@
 import json
-import sys
 from collections.abc import Iterator
 
 import pytest
@@ -11,7 +10,7 @@ from engram.import_export.importers import json_stream
 from engram.import_export.importers.json_stream import iter_records
 from engram.import_export.importers.owners import find_owners
 
-TRAILING_COMMA = "9 on: ',}]'" if sys.version_info >= (3, 13) else "10 on: '}]'"
+TRAILING_COMMA = "9 on: ',}]'"
 """Where the json module reports a comma before a closing brace."""
 
 VALUES = st.recursive(

@@ -133,7 +133,19 @@ def test_a_default_model_gets_no_saved_login(
     assert hub.authorizations == {expected}
 
 
-def test_a_silent_hub_fails_the_download_at_the_first_revision(hub: Hub, monkeypatch: pytest.MonkeyPatch) -> None:
+@pytest.mark.parametrize("name", ["HF_HUB_ETAG_TIMEOUT", "HF_HUB_DOWNLOAD_TIMEOUT"])
+def test_a_timeout_of_many_years_does_not_fail_the_download(
+    hub: Hub, name: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv(name, str(10**13))
+    monkeypatch.setattr(constants, name, 10**13)
+
+    folder = resolve_model_folder(MINILM, ["config.json"])
+
+    assert (folder / "config.json").read_bytes() == hub.files["config.json"]
+
+
+def test_a_silent_hub_fails_the_download(hub: Hub, monkeypatch: pytest.MonkeyPatch) -> None:
     hub.is_silent = True
     monkeypatch.setattr(download, "STALL_S", 0.3)
     monkeypatch.setattr(constants, "HF_HUB_DOWNLOAD_TIMEOUT", 0)

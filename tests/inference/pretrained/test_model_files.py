@@ -118,11 +118,12 @@ def test_a_revision_can_be_named(hub_cache: Path) -> None:
         resolve_model_folder("someone/a-model@v2", ["config.json"])
 
 
-def test_a_default_model_is_of_its_pinned_revision_unless_only_another_was_downloaded(hub_cache: Path) -> None:
+def test_a_default_model_is_of_its_pinned_revision_also_if_another_was_downloaded(hub_cache: Path) -> None:
     other = add_to_cache(hub_cache, MINILM, ["config.json"], "a" * 40)
-    before = resolve_model_folder(MINILM, ["config.json"])
+    with pytest.raises(ConfigError, match="is not on this machine"):
+        resolve_model_folder(MINILM, ["config.json"], downloads=False)
     pinned = other.with_name(REVISION)
     pinned.mkdir()
     (pinned / "config.json").write_text("{}")
 
-    assert (before, resolve_model_folder(MINILM, ["config.json"])) == (other, pinned)
+    assert resolve_model_folder(MINILM, ["config.json"]) == pinned

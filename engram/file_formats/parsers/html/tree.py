@@ -126,11 +126,6 @@ class _TreeBuilder(HTMLParser):
         else:
             self._open[-1].children.append(data)
 
-    def parse_marked_section(self, i: int, report: int = 1) -> int:  # noqa: ARG002 - as in the base class
-        """Browsers take `<![…]>` for a comment, but Python before 3.11.13 raises an error for unknown keywords."""
-        end = self.rawdata.find(">", i)
-        return end if end < 0 else end + 1
-
     def _close(self, tags: Iterable[str], boundaries: Iterable[str]) -> None:
         depths = [self._depths[tag][-1] for tag in tags if self._depths[tag]]
         if not depths:
