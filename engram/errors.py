@@ -293,7 +293,7 @@ class FolderLockedError(StorageError):
     """True in the last log line of a node that ends for this reason."""
 
     def __init__(self, path: object) -> None:
-        # Released clients look for "is locked".
+        # With LOG_FORMAT=pretty, the client looks for these words.
         super().__init__(f"{path} is locked: another engram uses this data folder")
 
 

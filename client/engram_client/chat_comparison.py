@@ -121,7 +121,7 @@ class ChatComparison:
     def find_start(self, erased: ErasedMessages | None, *, adopts_any: bool) -> int:
         """Return the position from which the sent messages are new. Beyond `turn_start`, the session has a part of that turn.
 
-        `erased` is None if it is not needed, or the node is too old to tell. `adopts_any`: a history that has nothing in common
+        `erased` is None if it is not needed. `adopts_any`: a history that has nothing in common
         with the session is new, too; otherwise only an empty session takes it.
         """
         if not self.has_history:

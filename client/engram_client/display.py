@@ -45,7 +45,7 @@ def message_as_text(hit: "HitView") -> str:
 
 def describe_passage(passage: "HitView | Item") -> str:
     """Return where a passage is, as contexts label it: its file, its page and its headings."""
-    path = " > ".join(passage.headings or ()) or passage.heading  # an older node sends only the nearest
+    path = " > ".join(passage.headings or ())
     return ", ".join(filter(None, [passage.file, f"page {passage.page}" if passage.page else "", path]))
 
 

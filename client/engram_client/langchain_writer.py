@@ -144,8 +144,6 @@ class SessionWriter:
     def _correct_start(self, comparison: ChatComparison, start: int, id_end: int) -> int:
         """Return `start` as the words and the erasures show it. `id_end`: the position after the last stored id, or 0."""
         erased = read_erasures(self._session) if comparison.needs_erasures else None
-        if erased is None and comparison.needs_erasures:  # an older node
-            return start
         by_words = comparison.find_start(erased, adopts_any=True)
         if comparison.continues_chat and by_words < comparison.turn_start:
             return max(by_words, id_end)

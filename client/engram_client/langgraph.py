@@ -293,9 +293,7 @@ def _ttl_to_refresh_s(document: DocumentView | DocumentHitView, now_ms: int) -> 
     if document.expires_at is None:
         return None
     expires_at = _parse_time(document.expires_at)
-    ttl_s = (
-        document.ttl_s or (expires_at - _parse_time(document.updated_at)).total_seconds()
-    )  # older nodes have no `ttl_s`
+    ttl_s = document.ttl_s or 0
     remaining_s = expires_at.timestamp() - now_ms / 1000
     return ttl_s if ttl_s > 0 and remaining_s < (1 - REFRESH_SHARE) * ttl_s else None
 

@@ -18,7 +18,7 @@ LOCKED_FIELD: Final = "folder_locked"
 """True in the last line of a node that ends because another one uses its folder."""
 
 LOCKED_TEXT: Final = " is locked: another engram uses this data folder"
-"""The only sign of that from an earlier release, or with `LOG_FORMAT=pretty`."""
+"""The only sign of that with `LOG_FORMAT=pretty`."""
 
 _log = logging.getLogger("engram_client")
 

@@ -65,10 +65,10 @@ def list_names(names: Collection[str]) -> list[str]:
     return sorted(names) if isinstance(names, Iterable) and not isinstance(names, str) else [names]
 
 
-def encode_newer_options(
+def encode_set_options(
     keep_tools: Collection[str], shared: Collection[str], time_zone: TimeZone | None, **others: object
 ) -> dict[str, object]:
-    """Return the fields of those options that are set. Older nodes refuse them, even as null."""
+    """Return the fields of those options that are set."""
     others |= {"keep_tools": list_names(keep_tools), "shared": list_names(shared or ())}
     fields = {name: value for name, value in others.items() if value}
     if time_zone is not None:

@@ -113,7 +113,7 @@ class RunMemory:
 
 
 def read_erasures(session: Session) -> ErasedMessages | None:
-    """Return what a session has erased; None if the node is too old to tell."""
+    """Return what a session has erased."""
     with suppress(NotFoundError):
         return session.view().erased
     return ErasedMessages(messages=0, followed_by=0)

@@ -1,7 +1,7 @@
 """Reads `reply_to`, the id of the message that a message answers. Pure.
 
 It is stored with the other fields of the message as it was sent, where every release has kept it. So it needs no event of
-its own, and exports, imports and older members of a cluster carry it unchanged.
+its own, and exports and imports carry it unchanged.
 """
 
 from typing import Final

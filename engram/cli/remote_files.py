@@ -5,7 +5,7 @@ from typing import Final
 from urllib.parse import quote
 
 from engram.api.schemas.files import FileList, FileStored, FileView
-from engram.cli.node_client import NodeClient, RawBody, RefusedError, RemoteError, RetryPolicy, is_transient
+from engram.cli.node_client import NodeClient, RawBody, RemoteError, RetryPolicy, is_transient
 from engram.cli.progress import ProgressReporter
 
 RETRY_S: Final = 15.0
@@ -21,7 +21,6 @@ class RemoteFiles:
         self._node = node
         self._owner = owner
         self._progress = progress
-        self._is_old_node = False
         # A node that has never answered is more likely a wrong address than a restart.
         self._retry = RetryPolicy(
             is_retryable=lambda error: node.has_answered and is_transient(error),
@@ -33,12 +32,7 @@ class RemoteFiles:
         """Return the owner's files, as the leader has them: a follower may have the hash of a replaced version."""
         query, files = {**self._owner, "limit": str(PAGE_SIZE), "consistency": "linearizable"}, []
         while True:
-            try:
-                page = await self._node.request_json("GET", "/files", FileList, query=query, retry=self._retry)
-            except RefusedError as error:
-                if error.problem_code == "not_found":
-                    raise RemoteError(f"the node at {self._node.url} is too old to store files") from None
-                raise
+            page = await self._node.request_json("GET", "/files", FileList, query=query, retry=self._retry)
             files += page.files
             if page.next_cursor is None:
                 return files
@@ -46,27 +40,13 @@ class RemoteFiles:
 
     async def put(self, name: str, data: bytes, *, origin: str | None, old_name: str | None) -> FileStored:
         """Store a file, and erase the file `old_name` only if that succeeds."""
-        if not self._is_old_node:
-            options = {field: value for field, value in (("origin", origin), ("old_name", old_name)) if value}
-            try:
-                return await self._upload(name, data, options)
-            except RefusedError as error:
-                if error.problem_code != "unknown_parameter":
-                    raise
-            self._is_old_node = True
-            self._progress.report("the node is too old to record which folder a file came from")
-        stored = await self._upload(name, data, {})
-        if old_name is not None:
-            await self.forget(old_name)
-        return stored
+        options = {field: value for field, value in (("origin", origin), ("old_name", old_name)) if value}
+        body, query = RawBody("application/octet-stream", data), {**self._owner, **options}
+        return await self._node.request_json("PUT", _build_path(name), FileStored, body, query=query, retry=self._retry)
 
     async def forget(self, name: str) -> None:
         """Erase a file with all its versions."""
         await self._node.request_bytes("DELETE", _build_path(name), query=self._owner, retry=self._retry)
-
-    async def _upload(self, name: str, data: bytes, options: Mapping[str, str]) -> FileStored:
-        body, query = RawBody("application/octet-stream", data), {**self._owner, **options}
-        return await self._node.request_json("PUT", _build_path(name), FileStored, body, query=query, retry=self._retry)
 
     def _report_retry(self, error: RemoteError, failure_count: int) -> None:
         if failure_count == 1:
@@ -74,6 +54,4 @@ class RemoteFiles:
 
 
 def _build_path(name: str) -> str:
-    # An older node takes `/files/search` for its search, whatever the method.
-    segment = "%73earch" if name == "search" else quote(name, safe="")
-    return f"/files/{segment}"
+    return f"/files/{quote(name, safe='')}"

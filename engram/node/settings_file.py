@@ -32,7 +32,7 @@ def check_running_node_settings(config: Config) -> None:
     """
     try:
         running = json.loads((config.data_dir / FILE_NAME).read_bytes())
-    except OSError, ValueError:  # the node is starting or stopping, or of an earlier version
+    except OSError, ValueError:  # the node is starting or stopping
         return
     differences = [
         f"  - {name} is {running[name]} there, but {config.descriptions[name]} here"

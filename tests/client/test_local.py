@@ -177,7 +177,7 @@ def test_a_repeated_warning_is_logged_once(caplog) -> None:
         ('{"level":"critical","message":"engram.db is locked: another engram uses this data folder"}', True),
         ("engram: the door is locked/engram.db is a folder", False),
     ],
-    ids=["field", "released node", "other error"],
+    ids=["field", "pretty format", "other error"],
 )
 def test_a_locked_folder_is_recognized_in_the_log(line: str, *, is_locked: bool) -> None:
     log = NodeLog(io.BytesIO(line.encode()))

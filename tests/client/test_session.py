@@ -2,7 +2,6 @@ from collections.abc import Callable
 from datetime import UTC, datetime, timedelta, timezone
 from typing import Any
 
-import httpx2
 import pytest
 
 from engram_client import (
@@ -235,18 +234,6 @@ class TestOfOneUser:
 
         assert session.context(now=now).context.startswith("Today:\n- Friday, 2026-03-20\n\n")
         assert "Today:" not in session.context(now=now, today=False).context
-
-    def test_options_that_older_nodes_lack_are_sent_only_when_set(self, node: ServerProcess, session_id: str) -> None:
-        requests: list[httpx2.Request] = []
-        with httpx2.Client(event_hooks={"request": [requests.append]}, trust_env=False) as http:
-            engram = Engram(node.url, http=http)
-            engram.session(session_id).search("boat")
-            engram.session(session_id).context("boat")
-            engram.search("boat", user_id=session_id)
-            engram.context("boat", user_id=session_id)
-
-        assert len(requests) == 4
-        assert not any(b"today" in each.url.query or b"relevant_only" in each.content for each in requests)
 
     def test_all_sessions_are_searched_without_naming_one(self, engram: Engram, session_id: str) -> None:
         for number in range(2):

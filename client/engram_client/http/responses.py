@@ -25,7 +25,7 @@ INDEX_HEADER = "Engram-Index"
 """Header of every response of a node: the log index of the write, or the one that a read saw."""
 
 CLUSTER_HEADER = "Engram-Cluster"
-"""The tag of the cluster that this index belongs to. Older nodes send none."""
+"""The tag of the cluster that this index belongs to."""
 
 SUCCESS_STATUSES = range(200, 300)
 TEMPORARY_REDIRECT = 307
@@ -104,7 +104,7 @@ def read_fact_id(response: httpx2.Response) -> str:
 
 
 def was_deleted(response: httpx2.Response) -> bool:
-    """Return whether a delete found its target; always True with older nodes, which do not report this."""
+    """Return whether a delete found its target."""
     return response.headers.get("Engram-Deleted") != "false"
 
 

@@ -158,7 +158,7 @@ class TenantEvents:
             type(event).__name__ in event_filter.types for event in entry.events
         ):
             return False
-        if isinstance(first, RecallVectorsAdded):  # clients of released versions do not know this type
+        if isinstance(first, RecallVectorsAdded):  # it changes no memory, and the API has no such type
             return False
         # Keys and tenants have routes of their own.
         is_memory = bool(first.session_id) or isinstance(first, UserForgotten)

@@ -18,8 +18,7 @@ class UserFact(Struct, kw_only=True):
             Id,
             Meta(
                 description="id of a fact to erase in the same step, which the new fact may reuse; also needs the right "
-                "`forget`. An unknown id is 404 `fact_not_found`, unless the new fact exists already. A "
-                "leader of version 0.1.0 ignores this field"
+                "`forget`. An unknown id is 404 `fact_not_found`, unless the new fact exists already"
             ),
         ]
         | None
@@ -46,7 +45,7 @@ class UserCounts(Struct, kw_only=True):
     messages: Annotated[Count, Meta(description="the messages in all sessions")]
     facts: Annotated[int, Meta(ge=0, description="the facts of the user and of the user's sessions")]
     documents: Annotated[int, Meta(ge=0, description="the documents in the user's namespaces")]
-    files: Annotated[int, Meta(ge=0, description="the user's files; older nodes send no count")] = 0
+    files: Annotated[int, Meta(ge=0, description="the user's files")] = 0
 
 
 class UserView(Struct, kw_only=True):

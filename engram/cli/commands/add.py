@@ -271,7 +271,7 @@ class _FolderSync:
             origin = None  # it takes room, and a rename must fit a full quota
         if file.key in self._origins.foreign_keys and self._is_unchanged(file):
             origin = None  # it is only read anew, and stays the other folder's
-        # An older node knows only the stored spelling. Of several, that of the folder is kept.
+        # The stored spelling is kept. Of several, that of the folder is kept.
         name = self._stored[file.key].name if self._spelling_counts[file.key] == 1 else file.name
         stored = await self._remote.put(name, data, origin=origin, old_name=None if old is None else old.name)
         self._record_stored(_VERBS[stored.status], stored)

@@ -88,7 +88,7 @@ def read_chat_log(
         log = _ChatLog(header, options, spool)
         log.left_out["lines above the header"] = sum(bool(normalize(line)) for line in first_lines[: header.line - 1])
         layout = log.load(read_rows(chain(first_lines, lines), header))
-        encoding = "; it is read as Windows-1252" if decoder.is_windows_1252 else ""
+        encoding = f"; its encoding seems to be {decoder.guessed_encoding}" if decoder.guessed_encoding else ""
         report(f"{file} is a chat log with {log.describe(layout)}{encoding}")
         for records in log.iter_sessions(layout):
             yield from plain_messages.read_records(records, file, options.owners._replace(roles={}))

@@ -10,10 +10,12 @@ import re
 from bisect import bisect_right
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
+from functools import partial
 from itertools import accumulate, chain, islice
 from typing import Any, Final, NamedTuple
 
 from engram.errors import CorruptionError
+from engram.file_formats.plain_text import guess_legacy_encoding
 from engram.util.wording import format_count
 
 HEADER_LINES_MAX: Final = 50
@@ -30,9 +32,9 @@ _SEPARATOR_LINE: Final = re.compile(r'"?sep=(.)"?[,;\s]*', re.IGNORECASE)
 """Excel's way to name the separator, in the first line."""
 
 _UNDECODED_BYTES: Final = re.compile("[\udc80-\udcff]")
-_NON_ASCII_RUN: Final = re.compile(rb"[\x80-\xff]+")
-_FOREIGN_WORD_BYTES_MIN: Final = 5
-"""Western languages have few accented letters in a row. In Cyrillic, Greek or Asian encodings, whole words are not ASCII."""
+
+_SAMPLE_CHARACTERS: Final = 1024 * 1024
+"""A legacy encoding is guessed from this much text, beginning with the first line that is not UTF-8."""
 
 _ENCODING_ADVICE: Final = "save it as UTF-8, or name its encoding, as in --encoding windows-1251"
 
@@ -61,61 +63,64 @@ class LineDecoder:
     def __init__(self, chunks: Iterable[bytes], encoding: str | None) -> None:
         self._chunks = iter(chunks)
         self._named_encoding = encoding
-        self._first_lines: dict[str, int] = {}
-        """The first line that is not ASCII, by its encoding."""
-        self._foreign_balance = 0
-        """Non-ASCII bytes in runs that are too long for Windows-1252, less those in shorter runs."""
-
-    @property
-    def is_windows_1252(self) -> bool:
-        """Whether a line was not UTF-8, and was taken for Windows-1252."""
-        return "cp1252" in self._first_lines
+        self.guessed_encoding: str | None = None
+        """The legacy encoding that the file was taken for, once a line was not UTF-8."""
 
     def __iter__(self) -> Iterator[str]:
         """Yield the lines; raises CorruptionError if one is too long, or the encoding is wrong, mixed or unknown."""
         first = next(self._chunks, b"")
         encoding = self._named_encoding or json.detect_encoding(first)
-        is_guessed = self._named_encoding is None and encoding == "utf-8"
-        stream = io.TextIOWrapper(
-            io.BufferedReader(_ChunkStream(chain([first], self._chunks))), encoding, "surrogateescape"
-        )
-        number = 0
-        try:
-            while line := stream.readline(FIELD_CHARACTERS_MAX + 1):
-                number += 1
-                if len(line) > FIELD_CHARACTERS_MAX:
-                    raise CorruptionError(f"line {number} has more than {FIELD_CHARACTERS_MAX} characters")
-                if is_guessed and not line.isascii():
-                    line = self._decode_either(line, number)
-                if _UNDECODED_BYTES.search(line):
-                    raise CorruptionError(f"line {number} is not in {encoding}: {_ENCODING_ADVICE}")
+        lines = _read_lines(chain([first], self._chunks), encoding)
+        utf8_number = 0
+        for number, line in lines:
+            if not _UNDECODED_BYTES.search(line):
+                utf8_number = utf8_number or (0 if line.isascii() else number)
                 yield line.removeprefix("\ufeff")
-        except UnicodeError:
-            raise CorruptionError(f"it was cut off, or is not all in {encoding}: {_ENCODING_ADVICE}") from None
-        if self._foreign_balance > 0:
-            raise self._unknown_encoding_error(self._first_lines["cp1252"])
+            elif self._named_encoding or encoding != "utf-8":
+                raise CorruptionError(f"line {number} is not in {encoding}: {_ENCODING_ADVICE}")
+            elif utf8_number:
+                raise _mixed_encodings_error(utf8_number, number)
+            else:
+                yield from self._decode_legacy(chain([(number, line)], lines))
 
-    def _decode_either(self, line: str, number: int) -> str:
-        """Return a line that was read as UTF-8; in Windows-1252 if it is not valid."""
-        is_utf8 = _UNDECODED_BYTES.search(line) is None
-        self._first_lines.setdefault("utf-8" if is_utf8 else "cp1252", number)
-        if len(self._first_lines) > 1:
-            raise CorruptionError(
-                f"line {self._first_lines['utf-8']} is in UTF-8, and line {self._first_lines['cp1252']} is not: {_ENCODING_ADVICE}"
-            )
-        if is_utf8:
-            return line
-        data = line.encode(errors="surrogateescape")
-        for size in map(len, _NON_ASCII_RUN.findall(data)):
-            self._foreign_balance += size if size >= _FOREIGN_WORD_BYTES_MIN else -size
-        try:
-            return data.decode("cp1252")
-        except UnicodeDecodeError:
-            raise self._unknown_encoding_error(number) from None
+    def _decode_legacy(self, lines: Iterator[tuple[int, str]]) -> Iterator[str]:
+        """Yield the rest of a file, from its first line that is not UTF-8."""
+        sample: list[tuple[int, str]] = []
+        length = 0
+        while length < _SAMPLE_CHARACTERS and (numbered := next(lines, None)):
+            sample.append(numbered)
+            length += len(numbered[1])
+        first_number = sample[0][0]
+        encoding = self.guessed_encoding = guess_legacy_encoding(_to_bytes("".join(line for _, line in sample)))
+        if encoding is None:
+            raise CorruptionError(f"line {first_number} is in no known encoding: {_ENCODING_ADVICE}")
+        for number, line in chain(sample, lines):
+            if not line.isascii() and not _UNDECODED_BYTES.search(line):
+                raise _mixed_encodings_error(number, first_number)
+            try:
+                yield _to_bytes(line).decode(encoding)
+            except UnicodeDecodeError:
+                raise CorruptionError(f"line {number} is neither UTF-8 nor {encoding}: {_ENCODING_ADVICE}") from None
 
-    @staticmethod
-    def _unknown_encoding_error(number: int) -> CorruptionError:
-        return CorruptionError(f"line {number} is not UTF-8, and does not look like Windows-1252: {_ENCODING_ADVICE}")
+
+def _read_lines(chunks: Iterator[bytes], encoding: str) -> Iterator[tuple[int, str]]:
+    """Yield each line with its number. Bytes that do not fit the encoding become surrogates."""
+    stream = io.TextIOWrapper(io.BufferedReader(_ChunkStream(chunks)), encoding, "surrogateescape")
+    try:
+        for number, line in enumerate(iter(partial(stream.readline, FIELD_CHARACTERS_MAX + 1), ""), 1):
+            if len(line) > FIELD_CHARACTERS_MAX:
+                raise CorruptionError(f"line {number} has more than {FIELD_CHARACTERS_MAX} characters")
+            yield number, line
+    except UnicodeError:
+        raise CorruptionError(f"it was cut off, or is not all in {encoding}: {_ENCODING_ADVICE}") from None
+
+
+def _to_bytes(line: str) -> bytes:
+    return line.encode(errors="surrogateescape")
+
+
+def _mixed_encodings_error(utf8_number: int, other_number: int) -> CorruptionError:
+    return CorruptionError(f"line {utf8_number} is in UTF-8, and line {other_number} is not: {_ENCODING_ADVICE}")
 
 
 class _ChunkStream(io.RawIOBase):

@@ -19,8 +19,8 @@ class FormationInProgressError(ConflictError):
 
 
 def has_log(node: Introduction) -> bool:
-    """Return whether `node` has entries; one of an older version reports that only after a snapshot."""
-    return max(node.last_index, node.settled_index) > 0
+    """Return whether `node` has entries."""
+    return node.last_index > 0
 
 
 def can_join_any_cluster(node: Introduction) -> bool:

@@ -87,17 +87,17 @@ class Introduction(msgspec.Struct, frozen=True, kw_only=True):
     settled_index: int = 0
     """Index of the configuration on its disk; 0: there is none yet, or it is a joint one."""
     last_index: int = 0
-    """Of its log; 0: that is empty, or it is an older version."""
+    """Of its log; 0: that is empty."""
     claimed_by: str = ""
     """The cluster that has lately looked there for a member with another disk; empty: none has."""
     clock_ms: int = 0
-    """Its clock, since 1970; 0: an older version, which does not report it."""
+    """Its clock, since 1970."""
     level: int = 0
     """The highest payload level that it can read."""
     read_index: int = 0
     """The log index that its readers see."""
     digest_index: int = 0
-    """The log index that `digest` was taken at; 0: there is none yet, or it is an older version."""
+    """The log index that `digest` was taken at; 0: there is none yet."""
     digest: str = ""
     """Digest of the state that it built from the log up to there: equal on all healthy nodes."""
 

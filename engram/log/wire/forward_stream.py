@@ -38,8 +38,6 @@ BATCH_BYTES_MAX: Final = 1024 * 1024
 
 OPEN_TIMEOUT_S: Final = 2.0
 
-UNSUPPORTED_RETRY_S: Final = 5.0
-"""How long a leader that does not know the stream gets single calls, before it is asked again: it may have been upgraded."""
 
 IDLE_S: Final = 60.0
 """A stream without requests is closed after this long, or twice that: its node may have lost leadership, or left the cluster."""
@@ -172,7 +170,6 @@ class RequestForwarder:
         self._tls = tls
         self._group: asyncio.TaskGroup | None = None
         self._streams: dict[tuple[int, str], _ForwardStream] = {}
-        self._single_calls_until_s: dict[int, float] = {}
         """By node id, for nodes that do not know the stream."""
         self._in_flight = 0
 
@@ -198,12 +195,8 @@ class RequestForwarder:
             raise OverloadedError(f"{self._in_flight} forwarded writes wait for the leader, which is the limit")
         self._in_flight += 1
         try:
-            now_s = asyncio.get_running_loop().time()
-            if len(request) <= STREAMED_REQUEST_BYTES_MAX and now_s >= self._single_calls_until_s.get(node_id, 0):
-                try:
-                    return await self._get_stream(node_id, address).call(request, timeout_s)
-                except UnsupportedRequestError:
-                    self._single_calls_until_s[node_id] = now_s + UNSUPPORTED_RETRY_S
+            if len(request) <= STREAMED_REQUEST_BYTES_MAX:
+                return await self._get_stream(node_id, address).call(request, timeout_s)
             return await call_unary(address, "PassOn", request, timeout_s, node_id, self._tls)
         finally:
             self._in_flight -= 1

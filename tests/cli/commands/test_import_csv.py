@@ -33,7 +33,7 @@ def test_chat_log_is_detected_and_imported(folder: DataFolder, run: Run, tmp_pat
     assert "pass --date-order dmy" in refused.err
     assert result.code == 0, result.err
     assert "is a chat log with text in 'Body', role in 'Author type', session in 'Ticket ID'" in result.err
-    assert "it is read as Windows-1252" in result.err
+    assert "its encoding seems to be cp1252" in result.err
     assert "left out (1): lines above the header" in result.err
     created, appended = events(run)
     assert (created["session_id"], created["user_id"], created["metadata"]) == ("7", "ann", {"source": "csv"})

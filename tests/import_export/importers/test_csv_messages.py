@@ -154,7 +154,6 @@ def test_all_that_is_left_out_is_counted() -> None:
         ("user_id,role,text\n1.23457E+15,user,Hi", "the id '1.23457E+15' in line 2 was rounded by a spreadsheet"),
         (f"user_id,role,text\n{'u' * 201},user,Hi", "in line 2 has control characters, or more than 200"),
         ("role,text\nuser,é\n".encode() + b"user,\xe9", "line 2 is in UTF-8, and line 3 is not"),
-        ("role,text\nuser,Привет всем".encode("cp1251"), "line 2 is not UTF-8, and does not look like Windows-1252"),
         ("role,text\nuser,Hi".encode("utf-16")[:-1], "it was cut off, or is not all in utf-16"),
         (with_times("yesterday"), "'yesterday' in line 2 is not a date that can be read: write the column 'date' like"),
         (with_times("2026-02-30"), "is not a date"),
@@ -349,3 +348,19 @@ def test_a_serial_number_of_excel_is_a_time_in_the_zone_of_the_file(header: str,
     [message] = messages(f"role;text;{header}\nuser;Hi;{cells}", time_zone=ZoneInfo("Europe/Berlin"))
 
     assert message.at_ms == datetime(2026, 5, 1, 7, tzinfo=UTC).timestamp() * 1000
+
+
+@pytest.mark.parametrize(
+    ("encoding", "text"),
+    [
+        ("cp1251", "Привет всем, я переехал в Казань."),
+        ("cp1250", "Dzień dobry, przeprowadziłam się do Łodzi."),
+        ("cp932", "こんにちは、先週大阪に引っ越しました。"),
+        ("cp1252", "I met José and Mrs Muñoz today."),
+    ],
+)
+def test_a_legacy_encoding_is_detected_also_after_many_lines_of_ascii(encoding: str, text: str) -> None:
+    texts = [*(f"Ticket {number} is closed." for number in range(100)), text, "Thanks."]
+    content = "role,text\n" + "".join(f'user,"{each}"\n' for each in texts)
+
+    assert [each.text for each in messages(content.encode(encoding))] == texts

@@ -89,17 +89,6 @@ async def test_a_large_request_gets_a_call_of_its_own(follower: Transport, leade
     assert (await forward(follower, leader, request), dialled) == (request.upper(), ["PassOn"])
 
 
-async def test_a_leader_without_the_stream_gets_single_calls(follower: Transport, dialled: list[str]) -> None:
-    leader = Leader()
-    released = GrpcServer({}, {"PassOn": leader.handle})
-    address = f"{HOST}:{await released.start(f'{HOST}:0')}"
-
-    responses = [await forward(follower, address, request) for request in (b"a", b"b")]
-    await released.stop()
-
-    assert (responses, leader.requests, dialled) == ([b"A", b"B"], [b"a", b"b"], ["Forward", "PassOn", "PassOn"])
-
-
 async def test_a_request_on_a_broken_stream_has_an_unknown_outcome_and_is_not_repeated(follower: Transport) -> None:
     first, second = Leader(), Leader()
     async with running(first.transport):

@@ -79,9 +79,8 @@ export async function loadMessage(session, id) {
   const turn = role === "user" ? selectReplies(message, later) : [];
   const forget = () => deleteAll([...path, id]);
   async function correct(/** @type {string} */ content, /** @type {boolean} */ isPrivate) {
-    const mark = isPrivate || undefined;
-    const body = { ...replacement, content, private: mark };
-    await request(path, { method: "POST", parameters: { has_private: mark }, body });
+    const body = { ...replacement, content, private: isPrivate || undefined };
+    await request(path, { method: "POST", body });
     await forget();
   }
   return {

@@ -42,7 +42,7 @@ HEADINGS: Final = (
 )
 
 GUESSES_NOTICE = "    (Some may be unrelated to the request. Use only those that matter.)"
-"""Below the heading of a section that has guesses. It is indented, because released clients take any other line there for an item."""
+"""Below the heading of a section that has guesses. It is indented, because clients take any other line there for an item."""
 
 BLOCK_GUESSES_NOTICE = (
     "    (Most may be unrelated. Use one only if the request is about it or follows from it, or if your answer would be "
