@@ -3,7 +3,7 @@
 import os
 from typing import TYPE_CHECKING, Never
 
-__version__ = "0.8.0"
+__version__ = "0.9.0"
 
 # Read when numpy is imported, so it must be set before: a session's vectors are too few for a second thread, and on
 # busy cores waiting for one makes a search six times slower.

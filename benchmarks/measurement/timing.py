@@ -77,7 +77,7 @@ def describe_machine() -> dict[str, str]:
     lines = cpu_info.read_text().splitlines() if cpu_info.exists() else []
     models = [line.partition(":")[2].strip() for line in lines if line.startswith("model name")]
     return {
-        "cores": str(len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count()),
+        "cores": str(os.process_cpu_count()),
         "processor": models[0] if models else platform.machine(),
         "python": platform.python_version(),
         "system": platform.system(),

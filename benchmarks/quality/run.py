@@ -98,7 +98,7 @@ class BenchmarkRunner:
 
         def evaluate(conversation: IngestedConversation) -> Callable[[BenchmarkQuestion], RetrievalResult]:
             messages = [
-                DatasetMessage(turn.turn_id, cast("Role", turn.role), turn.text, turn.when or LONG_AGO, turn.session)
+                DatasetMessage(turn.turn_id, cast(Role, turn.role), turn.text, turn.when or LONG_AGO, turn.session)
                 for turn in conversation.turns
             ]
             methods = {} if embedder is None else {name: kind(messages, embedder) for name, kind in BASELINES.items()}

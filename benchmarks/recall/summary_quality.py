@@ -127,7 +127,7 @@ def _first_sentences_baseline(portion: Sequence[Turn], bytes_max: int) -> str:
 
 def _to_transcript_line(turn: Turn) -> TranscriptLine:
     when_ms = 0 if turn.when is None else int(turn.when.timestamp() * 1000)
-    return TranscriptLine(cast("Role", turn.role), None, turn.text, when_ms)
+    return TranscriptLine(cast(Role, turn.role), None, turn.text, when_ms)
 
 
 def _extract_terms(text: str) -> list[int]:

@@ -182,7 +182,7 @@ def _walk_stream(location: _FileLocation, stream: io.BufferedReader, byte_limit:
 
 
 def _wrap_buffered(content: IO[bytes]) -> io.BufferedReader:
-    return cast("io.BufferedReader", io.BufferedReader(cast("io.RawIOBase", content), CHUNK_BYTES))
+    return cast(io.BufferedReader, io.BufferedReader(cast(io.RawIOBase, content), CHUNK_BYTES))
 
 
 def _peek_first_bytes(stream: io.BufferedReader, name: str) -> bytes:

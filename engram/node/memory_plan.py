@@ -91,7 +91,7 @@ class MemoryPlan(NamedTuple):
 
 def detect_machine() -> Machine:
     """Return the cores and the memory of this machine, or of this container."""
-    core_count = len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count() or 1
+    core_count = os.process_cpu_count() or 1
     physical_bytes = FRONTENDS_MAX * MACHINE_BYTES_PER_FRONTEND
     if hasattr(os, "sysconf"):
         with suppress(ValueError, OSError):  # not every system says

@@ -2,6 +2,6 @@ apiVersion: v2
 name: engram
 description: Memory for LLM agents, on a replicated log
 type: application
-version: 0.8.0
-appVersion: "0.8.0"
+version: 0.9.0
+appVersion: "0.9.0"
 kubeVersion: ">=1.25.0-0"

@@ -142,7 +142,7 @@ def _parse_ref(text: str, tag: str, scope: MentionScope) -> ItemRef:
             f"refs has {quote_text(text)}; it takes the `ref` of items that were listed for {scope.kind} {scope.owner_id!r}; "
             "nothing was erased"
         )
-    return ItemRef(cast("ItemKind", match[2]), int(match[3]), match[4], int(match[5]), int(match[6]))
+    return ItemRef(cast(ItemKind, match[2]), int(match[3]), match[4], int(match[5]), int(match[6]))
 
 
 def _view_mention(mention: Mention, tag: str) -> MentionView:

@@ -145,7 +145,7 @@ def _reply_with_page(context: QueryContext[NotesQuery], scope: NoteScope) -> Rep
 
 
 async def _read_changes(context: RequestContext) -> NoteChanges:
-    changes = cast("NoteChanges", msgspec.to_builtins(await context.read_body(_correction_decoder)))
+    changes = cast(NoteChanges, msgspec.to_builtins(await context.read_body(_correction_decoder)))
     if not changes:
         raise InvalidError("the body changes nothing; it takes text, kind or replaces")
     if "text" in changes:

@@ -8,6 +8,7 @@ import asyncio
 from collections import Counter, defaultdict
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
+from itertools import batched
 from typing import Final, Literal, NamedTuple
 
 from msgspec.structs import replace
@@ -81,8 +82,7 @@ class TenantMentions(MemoryWriter):
         self._attempt.is_resumable, self._attempt.detail = True, earlier[0].detail if earlier else gone_count
         erased_count = max(0, gone_count - self._attempt.detail)  # by earlier attempts
         counts = Counter[Fate]({"erased": erased_count, "already_gone": gone_count - erased_count})
-        for start in range(0, len(existing), SESSIONS_IN_FLIGHT_MAX):
-            batch = existing[start : start + SESSIONS_IN_FLIGHT_MAX]
+        for batch in batched(existing, SESSIONS_IN_FLIGHT_MAX, strict=False):
             for fates in await asyncio.gather(*(self._forget_in(*each) for each in batch)):
                 counts.update(fates)
         return counts
@@ -101,8 +101,8 @@ class TenantMentions(MemoryWriter):
         messages = [ref for ref in existing if ref.kind == "message"]
         others = [ref for ref in existing if ref.kind not in {"message", "summary"}]
         for group, size in ((messages, BATCH_MESSAGES_MAX), (others, BATCH_ITEMS)):
-            for start in range(0, len(group), size):
-                rows = await self._read_rows(session, group[start : start + size])
+            for batch in batched(group, size, strict=False):
+                rows = await self._read_rows(session, batch)
                 await self._delete(session, [row for ref, row in rows.items() if build_ref(session, row) == ref])
         left = {ref: build_ref(session, row) for ref, row in (await self._read_rows(session, existing)).items()}
         # What is left of a summary's messages may have been summarized again by now.

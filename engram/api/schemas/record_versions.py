@@ -65,7 +65,7 @@ def list_record_kinds(session: SessionRow) -> Sequence[RecordKind]:
 
 def view_record_version(session: SessionRow, row: RecordRow) -> RecordVersion:
     """Return a record of `session`, which must be of a collection in KIND_BY_COLLECTION."""
-    kind = cast("RecordKind", KIND_BY_COLLECTION[row.collection])
+    kind = cast(RecordKind, KIND_BY_COLLECTION[row.collection])
     return RecordVersion(
         **msgspec.structs.asdict(view_record_place(session)),
         kind=kind,

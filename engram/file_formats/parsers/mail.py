@@ -72,7 +72,7 @@ def _read_part(source: str, *, is_message: bool = False) -> Iterator[_Block]:
         yield from _read_part(body, is_message=True)
     elif kind in {"text/plain", "text/html"} and part.get_content_disposition() != "attachment":
         part.set_payload(body[:-1].encode("latin-1"))
-        payload = cast("bytes", part.get_payload(decode=True))
+        payload = cast(bytes, part.get_payload(decode=True))
         check_text_size(len(payload) // 4 if kind == "text/plain" else 0)  # no encoding has more bytes for a character
         is_plain = payload.isascii() and b"\0" not in payload and b"\x1b" not in payload  # nor UTF-16 or ISO-2022
         text = payload.decode() if is_plain else decode_text(payload, find_codec(part.get_content_charset() or ""))

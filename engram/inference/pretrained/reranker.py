@@ -22,7 +22,7 @@ class PretrainedReranker:
 
     def __init__(self, model: CrossEncoder) -> None:
         self._model = model
-        self._thread_count = min(THREADS_MAX, os.cpu_count() or 1)
+        self._thread_count = min(THREADS_MAX, os.process_cpu_count() or 1)
         self._executor = ThreadPoolExecutor(self._thread_count, "reranker")
         self._active_searches = 0
 

@@ -10,7 +10,7 @@ Error messages never contain the password of the address.
 import asyncio
 from collections.abc import AsyncIterator, Collection, Iterator, Sequence
 from contextlib import asynccontextmanager, suppress
-from itertools import chain
+from itertools import batched, chain
 from typing import Any, Final, NamedTuple
 from urllib.parse import parse_qs, unquote, urlsplit
 
@@ -183,8 +183,8 @@ class RedisStore:
         """Remove sessions, and first the state, without a transaction: a full server accepts that, too."""
         await self.delete_keys([self.keys.state.encode()])
         keys = [key.encode() for name in names for key in self.keys.session_keys(name)]
-        for start in range(0, len(keys), SCAN_KEYS):
-            await self.delete_keys(keys[start : start + SCAN_KEYS])
+        for batch in batched(keys, SCAN_KEYS, strict=False):
+            await self.delete_keys(batch)
 
     async def delete_keys(self, keys: Sequence[bytes]) -> None:
         """Remove keys by their names."""

@@ -4,6 +4,7 @@ import asyncio
 from collections.abc import AsyncGenerator, Callable, Sequence
 from contextlib import aclosing
 from functools import partial
+from itertools import batched
 from typing import Any, Final, NamedTuple
 
 import msgspec
@@ -167,8 +168,8 @@ class DocumentSearcher(SessionCache[DocumentIndex]):
                 document for document in ranked_documents if (document.namespace_position, document.name) not in seen
             ]
             seen.update((document.namespace_position, document.name) for document in new)
-            for start in range(0, len(new), READ_ROWS):
-                yield await self._read_ranked_documents(new[start : start + READ_ROWS], scope)
+            for batch in batched(new, READ_ROWS, strict=False):
+                yield await self._read_ranked_documents(batch, scope)
             if len(ranked_documents) < top_k:
                 return
             top_k = max(PAGE_DOCUMENTS, 4 * top_k)
@@ -236,8 +237,8 @@ class DocumentSearcher(SessionCache[DocumentIndex]):
 
     async def _fold(self, index: DocumentIndex, rows: Sequence[RecordRow], session_keys: Sequence[int]) -> None:
         embedder = await self._embedder.load()
-        for start in range(0, len(rows), FOLD_SLICE_DOCUMENTS):
-            await self._thread.run(session_keys, index.fold, rows[start : start + FOLD_SLICE_DOCUMENTS], embedder)
+        for batch in batched(rows, FOLD_SLICE_DOCUMENTS, strict=False):
+            await self._thread.run(session_keys, index.fold, batch, embedder)
 
     async def _iter_latest_hits(self, scope: Sequence[SessionRow], request: DocumentSearchRequest) -> HitBatches:
         """Yield the documents, the last changed first."""
@@ -245,8 +246,8 @@ class DocumentSearcher(SessionCache[DocumentIndex]):
         before: int | None = None
         limit = request.end if request.where is None else PAGE_DOCUMENTS
         while listed := await self._reads.latest_records(list(sessions), before=before, limit=limit):
-            for start in range(0, len(listed), READ_ROWS):
-                rows = await self._reads.records_at_positions(listed[start : start + READ_ROWS])
+            for batch in batched(listed, READ_ROWS, strict=False):
+                rows = await self._reads.records_at_positions(batch)
                 yield [DocumentHit(sessions[row.session_key], row) for row in rows]
             before, limit = listed[-1].changed_slot, max(PAGE_DOCUMENTS, 4 * limit)
 

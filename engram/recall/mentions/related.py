@@ -6,6 +6,7 @@ Words are compared one by one, since the vector of a whole message has little of
 
 from collections.abc import Collection, Mapping, Sequence
 from heapq import nlargest
+from itertools import batched
 from operator import itemgetter
 from typing import Final
 
@@ -65,8 +66,7 @@ def _compare_words(vocabulary: Collection[str], subject_words: Sequence[str]) ->
         word for word in vocabulary if word not in STOP_WORDS and len(word) <= WORD_CHARS_MAX and not word.isdigit()
     ]
     similarities: dict[str, Floats] = {}
-    for start in range(0, len(words), EMBEDDED_WORDS_MAX):
-        batch = words[start : start + EMBEDDED_WORDS_MAX]
+    for batch in batched(words, EMBEDDED_WORDS_MAX, strict=False):
         rows = embedder.embed(batch) @ subject_vectors
         similarities |= {batch[row]: rows[row] for row in np.flatnonzero(rows.max(axis=1) >= SIMILARITY_MIN)}
     return similarities

@@ -8,7 +8,7 @@ import asyncio
 import logging
 import random
 from collections.abc import AsyncIterator, Callable, Sequence
-from itertools import islice
+from itertools import batched, islice
 from typing import Annotated, Final, Never
 
 import numpy as np
@@ -206,8 +206,8 @@ class RecordEmbeddingWorker:
             if not has_found_work:
                 self._done_slot = page.end
             slots = [record.slot for record in pending if record.collection == NOTES_COLLECTION]
-            for start in range(0, len(slots), BATCH_TEXTS):
-                notes = await self._store.records_at(slots[start : start + BATCH_TEXTS])
+            for batch in batched(slots, BATCH_TEXTS, strict=False):
+                notes = await self._store.records_at(batch)
                 await self._embed_batch(
                     embedder,
                     [(TextPlace(note.slot, note.name, 0, is_last=True), format_note_keys(note)) for note in notes],
@@ -219,8 +219,8 @@ class RecordEmbeddingWorker:
     async def _embed_file(self, embedder: RemoteEmbedder, record: UnembeddedRecord) -> None:
         for head in await self._store.records_at([record.slot]):
             texts = await read_passages(self._store, head, record.next_number)
-            for start in range(0, len(texts), BATCH_TEXTS):
-                if not await self._embed_batch(embedder, texts[start : start + BATCH_TEXTS]):
+            for batch in batched(texts, BATCH_TEXTS, strict=False):
+                if not await self._embed_batch(embedder, batch):
                     return
 
     async def _embed_batch(self, embedder: RemoteEmbedder, texts: Sequence[_PlacedText]) -> bool:

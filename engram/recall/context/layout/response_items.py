@@ -29,7 +29,7 @@ class ContextPiece(Protocol):
 
 def replace_text(piece: ContextPiece, text: str, tokens: int) -> ContextPiece:
     """Return a piece with another text. All pieces are named tuples, which a protocol cannot express."""
-    return cast("MessageRow", piece)._replace(text=text, tokens=tokens)
+    return cast(MessageRow, piece)._replace(text=text, tokens=tokens)
 
 
 class Item(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
