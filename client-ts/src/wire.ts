@@ -388,7 +388,7 @@ export interface NewMessage {
 /**
  * The attributes of the session, if this write creates it. An existing session keeps its attributes; another
  * `user_id` or `agent_id` than its own is 409 `session_conflict`, and nothing is written. An omitted one is not
- * compared. During an upgrade, a leader of version 0.1.0 ignores this.
+ * compared.
  */
 export interface Owner {
   /** The user who owns the session. */
@@ -1503,7 +1503,7 @@ export interface HitView {
    */
   timestamp: string;
   index: number;
-  /** Which of `kinds` it is; older nodes send none. */
+  /** Which of `kinds` it is. */
   kind?: "facts" | "files" | "messages" | "notes" | "statements" | null;
   /** Whose it is, and the message behind it. */
   source?: HitSource | null;
@@ -2165,7 +2165,7 @@ export interface NewFact {
   session?: Owner | null;
   /**
    * Id of a fact to erase in the same step, which the new fact may reuse; also needs the right `forget`. An unknown
-   * id is 404 `fact_not_found`, unless the new fact exists already. A leader of version 0.1.0 ignores this field.
+   * id is 404 `fact_not_found`, unless the new fact exists already.
    */
   replaces?: string | null;
 }
@@ -3053,7 +3053,7 @@ export interface UserCounts {
   facts: number;
   /** The documents in the user's namespaces. */
   documents: number;
-  /** The user's files; older nodes send no count. */
+  /** The user's files. */
   files?: number;
 }
 
@@ -3077,7 +3077,7 @@ export interface UserFact {
   id?: string | null;
   /**
    * Id of a fact to erase in the same step, which the new fact may reuse; also needs the right `forget`. An unknown
-   * id is 404 `fact_not_found`, unless the new fact exists already. A leader of version 0.1.0 ignores this field.
+   * id is 404 `fact_not_found`, unless the new fact exists already.
    */
   replaces?: string | null;
 }

@@ -427,7 +427,7 @@ class SessionIfNew(Result, frozen=True, kw_only=True, omit_defaults=True):
     """The attributes of the session, if this write creates it.
 
     An existing session keeps its attributes; another `user_id` or `agent_id` than its own is 409 `session_conflict`,
-    and nothing is written. An omitted one is not compared. During an upgrade, a leader of version 0.1.0 ignores this.
+    and nothing is written. An omitted one is not compared.
     """
 
     user_id: str | None = None
@@ -1476,7 +1476,7 @@ class HitView(Result, frozen=True, kw_only=True, omit_defaults=True):
     pinned; when a statement became true; when a file was stored."""
     index: int
     kind: str | None = None
-    """Which of `kinds` it is; older nodes send none."""
+    """Which of `kinds` it is."""
     source: "HitSource | None" = None
     """Whose it is, and the message behind it."""
     metadata: dict[str, str | int | float | bool | list[str | int | float | bool] | None] = {}
@@ -2200,7 +2200,7 @@ class NewFact(Result, frozen=True, kw_only=True, omit_defaults=True):
     """The owner and metadata of the session, if this write creates it."""
     replaces: str | None = None
     """Id of a fact to erase in the same step, which the new fact may reuse; also needs the right `forget`. An unknown
-    id is 404 `fact_not_found`, unless the new fact exists already. A leader of version 0.1.0 ignores this field."""
+    id is 404 `fact_not_found`, unless the new fact exists already."""
 
 
 class FactList(Result, frozen=True, kw_only=True, omit_defaults=True):
@@ -3133,7 +3133,7 @@ class UserCounts(Result, frozen=True, kw_only=True, omit_defaults=True):
     documents: int
     """The documents in the user's namespaces."""
     files: int = 0
-    """The user's files; older nodes send no count."""
+    """The user's files."""
 
 
 class UserGone(Result, frozen=True, kw_only=True, omit_defaults=True):
@@ -3158,7 +3158,7 @@ class UserFact(Result, frozen=True, kw_only=True, omit_defaults=True):
     """Makes the write idempotent; default: a generated id."""
     replaces: str | None = None
     """Id of a fact to erase in the same step, which the new fact may reuse; also needs the right `forget`. An unknown
-    id is 404 `fact_not_found`, unless the new fact exists already. A leader of version 0.1.0 ignores this field."""
+    id is 404 `fact_not_found`, unless the new fact exists already."""
 
 
 class MentionQuery(Result, frozen=True, kw_only=True, omit_defaults=True):

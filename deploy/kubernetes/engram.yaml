@@ -11,7 +11,7 @@ metadata:
   labels:
     app.kubernetes.io/name: engram
     app.kubernetes.io/instance: engram
-    app.kubernetes.io/version: "0.8.0"
+    app.kubernetes.io/version: "0.9.0"
     app.kubernetes.io/managed-by: kubectl
 spec:
   schedule: "17 3 * * *"
@@ -39,7 +39,7 @@ spec:
             seccompProfile: {type: RuntimeDefault}
           containers:
             - name: backup
-              image: engram:0.8.0
+              image: engram:0.9.0
               imagePullPolicy: IfNotPresent
               # Old copies go only after a new one was made and checked.
               command:
@@ -71,7 +71,7 @@ metadata:
   labels:
     app.kubernetes.io/name: engram
     app.kubernetes.io/instance: engram
-    app.kubernetes.io/version: "0.8.0"
+    app.kubernetes.io/version: "0.9.0"
     app.kubernetes.io/managed-by: kubectl
   annotations:
     helm.sh/resource-policy: keep
@@ -85,11 +85,11 @@ kind: Job
 metadata:
   namespace: engram
   # A job cannot be changed, so another pod needs another name.
-  name: engram-init-701321c7
+  name: engram-init-2e7cdd2f
   labels:
     app.kubernetes.io/name: engram
     app.kubernetes.io/instance: engram
-    app.kubernetes.io/version: "0.8.0"
+    app.kubernetes.io/version: "0.9.0"
     app.kubernetes.io/managed-by: kubectl
 spec:
   template:
@@ -110,7 +110,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       containers:
         - name: init
-          image: engram:0.8.0
+          image: engram:0.9.0
           imagePullPolicy: IfNotPresent
           # A formed cluster may ask for a key that this job lacks; /ready never does.
           command:
@@ -141,7 +141,7 @@ metadata:
   labels:
     app.kubernetes.io/name: engram
     app.kubernetes.io/instance: engram
-    app.kubernetes.io/version: "0.8.0"
+    app.kubernetes.io/version: "0.9.0"
     app.kubernetes.io/managed-by: kubectl
 spec:
   serviceName: engram-nodes
@@ -158,7 +158,7 @@ spec:
       labels:
         app.kubernetes.io/name: engram
         app.kubernetes.io/instance: engram
-        app.kubernetes.io/version: "0.8.0"
+        app.kubernetes.io/version: "0.9.0"
         app.kubernetes.io/managed-by: kubectl
       annotations:
         prometheus.io/scrape: "true"
@@ -185,7 +185,7 @@ spec:
               app.kubernetes.io/instance: engram
       containers:
         - name: engram
-          image: engram:0.8.0
+          image: engram:0.9.0
           imagePullPolicy: IfNotPresent
           # Pod 0 is node 1, and so on.
           command: [bash, -c, 'NODE_ID=$((${POD_NAME##*-} + 1)) exec engram serve']
@@ -252,7 +252,7 @@ metadata:
   labels:
     app.kubernetes.io/name: engram
     app.kubernetes.io/instance: engram
-    app.kubernetes.io/version: "0.8.0"
+    app.kubernetes.io/version: "0.9.0"
     app.kubernetes.io/managed-by: kubectl
 spec:
   maxUnavailable: 1
@@ -270,7 +270,7 @@ metadata:
   labels:
     app.kubernetes.io/name: engram
     app.kubernetes.io/instance: engram
-    app.kubernetes.io/version: "0.8.0"
+    app.kubernetes.io/version: "0.9.0"
     app.kubernetes.io/managed-by: kubectl
     app.kubernetes.io/component: clients
 spec:
@@ -289,7 +289,7 @@ metadata:
   labels:
     app.kubernetes.io/name: engram
     app.kubernetes.io/instance: engram
-    app.kubernetes.io/version: "0.8.0"
+    app.kubernetes.io/version: "0.9.0"
     app.kubernetes.io/managed-by: kubectl
 spec:
   clusterIP: None
@@ -310,7 +310,7 @@ metadata:
   labels:
     app.kubernetes.io/name: engram
     app.kubernetes.io/instance: engram
-    app.kubernetes.io/version: "0.8.0"
+    app.kubernetes.io/version: "0.9.0"
     app.kubernetes.io/managed-by: kubectl
 spec:
   podSelector:
