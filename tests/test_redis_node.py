@@ -200,16 +200,12 @@ def count_reads(metrics: str) -> dict[tuple[str, str], float]:
     return {(read, store): float(count) for read, store, count in lines}
 
 
-@pytest.mark.parametrize(
-    ("method", "route", "frontends"),
-    [("GET", "chat_context", "0"), ("GET", "chat_context", "1"), ("POST", "prompt", "0"), ("POST", "prompt", "1")],
-)
+@pytest.mark.parametrize("frontends", ["0", "1"])
 async def test_a_chat_is_served_from_redis_and_alike_without_it(
-    tmp_path: Path, redis: RedisServer, method: str, route: str, frontends: str
+    tmp_path: Path, redis: RedisServer, frontends: str
 ) -> None:
     async def read() -> tuple[dict[str, str], Any]:
-        query, body = ("", {"explain": True}) if method == "POST" else ("?explain=true", None)
-        response = json.loads(await request_in_thread(f"{node.url}/users/ann/{route}{query}", method, body))
+        response = json.loads(await request_in_thread(f"{node.url}/users/ann/prompt", "POST", {"explain": True}))
         return response.pop("explain")["stores"], response
 
     async def is_served_after_a_write() -> bool:

@@ -1,9 +1,9 @@
-"""How many contexts of a chat does Redis serve in a cluster, and what does a turn cost with it?
+"""How many prompts of a chat does Redis serve in a cluster, and what does a turn cost with it?
 
     python -m benchmarks.cluster.bench_redis_chat            two clusters of processes, with and without Redis; five minutes
     python -m benchmarks.cluster.bench_redis_chat --ports 3000 3001 3002 3010 3011 3012    two clusters that run already
 
-A turn writes a question to the leader, reads its context from one of the three nodes, and writes an answer. Each user has 60 earlier
+A turn writes a question to the leader, reads its prompt from one of the three nodes, and writes an answer. Each user has 60 earlier
 messages and a fact. The clusters take turns.
 """
 
@@ -18,7 +18,6 @@ import uuid
 from collections import Counter
 from collections.abc import Sequence
 from contextlib import AsyncExitStack
-from itertools import product
 from pathlib import Path
 
 import uvloop
@@ -33,7 +32,6 @@ from tests.redis_server import HAS_REDIS, NO_REDIS, RedisServer
 from tests.server_process import find_free_port
 
 CLIENTS = (1, 16)
-READS = {"prompt": "POST", "chat_context": "GET"}
 EARLIER_MESSAGES = 60
 ROUND_TURNS = 96
 READ_COUNTS = re.compile(
@@ -48,7 +46,7 @@ class ChatLoad:
         self._ports = ports
         self._texts = ConversationGenerator(seed=1)
 
-    async def run_round(self, read: str, clients: int, turns: int) -> float:
+    async def run_round(self, clients: int, turns: int) -> float:
         """Let new users chat at the same time, and return the mean seconds of a turn."""
         [leader] = [port for port in self._ports if b"\nengram_raft_is_leader 1" in await _read_metrics(port)]
         users = [uuid.uuid4().hex for _ in range(clients)]
@@ -57,7 +55,7 @@ class ChatLoad:
                 history = {"messages": list(self._texts.turns(EARLIER_MESSAGES))}
                 await _send(connection, "POST", f"/users/{user}/messages", history)
                 await _send(connection, "PUT", f"/users/{user}/core-memory", {"fact": self._texts.query()})
-        chats = [self._chat(leader, user, read, turns // clients) for user in users]
+        chats = [self._chat(leader, user, turns // clients) for user in users]
         return statistics.mean(await asyncio.gather(*chats))
 
     async def count_reads(self) -> Counter[str]:
@@ -68,7 +66,7 @@ class ChatLoad:
                 counts[store] += int(float(count))
         return counts
 
-    async def _chat(self, leader: int, user: str, read: str, turns: int) -> float:
+    async def _chat(self, leader: int, user: str, turns: int) -> float:
         async with AsyncExitStack() as stack:
             nodes = {port: await stack.enter_async_context(HttpConnection.connect(port)) for port in self._ports}
             started_s, path = time.perf_counter(), f"/users/{user}/messages"
@@ -77,8 +75,8 @@ class ChatLoad:
                 written = await _send(nodes[leader], "POST", path, {"role": "user", "content": question})
                 index = int(get_header(written, b"engram-index") or 0)
                 reader = nodes[self._ports[turn % len(nodes)]]
-                context = await _send(reader, READS[read], f"/users/{user}/{read}?min_index={index}")
-                assert question.encode() in context.body, "a context lacks its question"
+                prompt = await _send(reader, "POST", f"/users/{user}/prompt?min_index={index}")
+                assert question.encode() in prompt.body, "a prompt lacks its question"
                 await _send(nodes[leader], "POST", path, {"role": "assistant", "content": self._texts.text()})
             return (time.perf_counter() - started_s) / turns
 
@@ -105,21 +103,21 @@ async def _start_clusters(stack: AsyncExitStack) -> list[int]:
 
 
 async def _measure(ports: Sequence[int] | None, rounds: int) -> Table:
-    table = Table("read", "clients", "turn without Redis, ms", "with Redis, ms", "ratio", "reads from Redis")
+    table = Table("clients", "turn without Redis, ms", "with Redis, ms", "ratio", "reads from Redis")
     async with AsyncExitStack() as stack:
         ports = ports or await _start_clusters(stack)
         with_redis, without = loads = ChatLoad(ports[:3]), ChatLoad(ports[3:])
-        for load in loads:  # starts the frontends, and loads what a first context needs
-            await load.run_round("chat_context", max(CLIENTS), 3 * ROUND_TURNS)
-        for read, clients in product(READS, CLIENTS):
+        for load in loads:  # starts the frontends, and loads what a first prompt needs
+            await load.run_round(max(CLIENTS), 3 * ROUND_TURNS)
+        for clients in CLIENTS:
             before, turns_s = await with_redis.count_reads(), {load: list[float]() for load in loads}
             for number in range(rounds):
                 for load in loads if number % 2 else reversed(loads):
-                    turns_s[load].append(await load.run_round(read, clients, ROUND_TURNS))
+                    turns_s[load].append(await load.run_round(clients, ROUND_TURNS))
             counts = await with_redis.count_reads() - before
             ratios = [one / other for one, other in zip(turns_s[with_redis], turns_s[without], strict=True)]
             table.add_row(
-                read, str(clients), *(f"{1000 * statistics.median(turns_s[load]):.1f}" for load in reversed(loads)),
+                str(clients), *(f"{1000 * statistics.median(turns_s[load]):.1f}" for load in reversed(loads)),
                 f"{statistics.median(ratios):.2f} ({min(ratios):.2f} to {max(ratios):.2f})",
                 f"{counts['redis'] / counts.total():.1%}",
             )  # fmt: skip

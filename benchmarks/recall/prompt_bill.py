@@ -101,7 +101,6 @@ def _play(user: User, exchanges: Sequence[Exchange]) -> Mapping[str, float]:
         whole.append({"role": "user", "content": question})
         anthropic = user.prompt("anthropic")
         requests["whole chat"].append(_encode(whole))
-        requests["chat_context"].append(_encode(user.chat_context(today=True).messages or ()))
         requests["prompt"].append(_encode(user.prompt()["messages"]))
         requests["OpenAI"].append(_encode(user.prompt(cache_markers=True)["messages"]))
         requests["Anthropic"].append(
@@ -114,11 +113,8 @@ def _play(user: User, exchanges: Sequence[Exchange]) -> Mapping[str, float]:
         user.add(answer, role="assistant")
         whole.append({"role": "assistant", "content": answer})
     return {
-        **{f"{name}, sent": fmean(len(each.tokens) for each in requests[name]) for name in ("chat_context", "prompt")},
-        **{
-            name: fmean(bill_by_prefix(requests[name]))
-            for name in ("whole chat", "chat_context", "prompt", "tool, strict")
-        },
+        "prompt, sent": fmean(len(each.tokens) for each in requests["prompt"]),
+        **{name: fmean(bill_by_prefix(requests[name])) for name in ("whole chat", "prompt", "tool, strict")},
         **{f"prompt, {name}'s markers": fmean(bill_by_markers(requests[name])) for name in ("OpenAI", "Anthropic")},
         "first turn, sent": len(requests["prompt"][0].tokens),
     }

@@ -688,7 +688,7 @@ export interface DeletedRecords {
 }
 
 /**
- * A context. The budget applies to `context`; `system` and `messages` have the same content in the format of a
+ * A context. The budget applies to `context`; a prompt's `arguments` have the same content in the format of a
  * model's API. The last user message and the newest message are always included. If one of them does not fit, its
  * beginning and end are shown, and a question in the middle of a pasted log, with `[… 12 345 tokens left out …]`
  * for the rest. A long memory is cut to the passage that matches, with `[…]`. Everything else is included whole,
@@ -720,13 +720,6 @@ export interface Context {
   omitted: Array<LeftOut>;
   /** The log index that the context was read at. */
   index: number;
-  /** With `format=anthropic`: the system prompt. */
-  system?: string | null;
-  /**
-   * With `format=openai` or `anthropic`: the messages, ready to send. By default there are none: the text is in
-   * `context`.
-   */
-  messages?: Array<Turn> | null;
   /** Of a prompt: those of the provider's call. */
   arguments?: Record<string, unknown> | null;
   /** With `memory_tool`: those in the prompt. */
@@ -826,46 +819,6 @@ export interface LeftOut {
   name?: string | null;
   /** The user of `shared` whose memory it is from. */
   shared_by?: string | null;
-}
-
-/** One message in the form that a model's API takes. */
-export interface Turn {
-  /** Who wrote the message. */
-  role: string;
-  /** A text, or the API's list of parts; null: the message only calls tools. */
-  content: string | Array<Record<string, unknown>> | null;
-  /** The speaker. */
-  name?: string | null;
-  /** The tools that the assistant calls. */
-  tool_calls?: Array<Record<string, unknown>> | null;
-  /** The call that this message is the result of. */
-  tool_call_id?: string | null;
-  /** A tool call in OpenAI's older form. */
-  function_call?: Record<string, unknown> | null;
-  /** The model's refusal. */
-  refusal?: string | null;
-  /** The reference to an audio response. */
-  audio?: Record<string, unknown> | null;
-  /** The model's reasoning, for servers that expect it back under this name. */
-  reasoning_content?: string | null;
-  /** The model's reasoning, for servers that expect it back under this name. */
-  reasoning?: string | null;
-  /** The model's reasoning, for servers that expect it back under this name. */
-  reasoning_details?: Array<Record<string, unknown>> | null;
-  /** The model's reasoning, for servers that expect it back under this name. */
-  reasoning_items?: Array<Record<string, unknown>> | null;
-  /** The model's reasoning, for servers that expect it back under this name. */
-  thinking?: string | null;
-  /** The model's reasoning, for servers that expect it back under this name. */
-  thinking_blocks?: Array<Record<string, unknown>> | null;
-  /** Pictures, as Ollama or LiteLLM has them. */
-  images?: Array<unknown> | null;
-  /** For Ollama: the tool whose result this is. */
-  tool_name?: string | null;
-  /** What LiteLLM needs back. */
-  provider_specific_fields?: Record<string, unknown> | null;
-  /** What Gemini needs back. */
-  extra_content?: Record<string, unknown> | null;
 }
 
 /** A call of `search_memory` in a prompt, and its result, which is not stored. */
@@ -1046,15 +999,12 @@ export interface SessionContextBody {
    * a browser's `Etc/Unknown`: the offset of `now`, else that of the user's latest message that has one, else UTC.
    */
   time_zone?: string | null;
-  /**
-   * Adds the weekday and date. Default: true if `now` is given; for a context with `as_of`, only if its offset is
-   * not `Z` or `+00:00`, or if it repeats a trace of this node that had the date.
-   */
+  /** Adds the weekday and date. Default: true if `now` is given. */
   today?: boolean | null;
   /** Explains how memories were chosen, and adds their `score`, `similarity` and `excerpt`. */
   explain?: boolean | null;
-  /** Adds `messages` for a model's API. `block` marks the text as memory, for a user's turn. */
-  format?: "anthropic" | "block" | "openai" | "text" | null;
+  /** `block` marks the text as memory, for a user's turn. */
+  format?: "block" | "text" | null;
   /** False: skips the node's reranker, if it has one. */
   rerank?: boolean | null;
   /** False: omits the section `profile`, a model's notes about the user. */
@@ -1068,8 +1018,7 @@ export interface SessionContextBody {
    * `strict`: only memories that are clearly related. `broad` adds the next best as guesses, until the memories have
    * 2 000 tokens, and `full` until the budget is spent. A prompt has all earlier messages if they fit: with `broad`,
    * up to 6 000 tokens. There are no guesses with `long_term_top_k`, `similarity_threshold` or `turns`. Default:
-   * `ENGRAM_RECALL_MODE`; for a context with both `as_of` and `now`, `strict`, unless they are those of a trace that
-   * the node still has.
+   * `ENGRAM_RECALL_MODE`.
    */
   recall?: "broad" | "full" | "strict" | null;
   /** Like `long_term_top_k`, but guesses are still added. It takes one or the other. */
@@ -1139,10 +1088,7 @@ export interface PromptBody {
    * a browser's `Etc/Unknown`: the offset of `now`, else that of the user's latest message that has one, else UTC.
    */
   time_zone?: string | null;
-  /**
-   * Adds the weekday and date. Default: true if `now` is given; for a context with `as_of`, only if its offset is
-   * not `Z` or `+00:00`, or if it repeats a trace of this node that had the date.
-   */
+  /** Adds the weekday and date. Default: true if `now` is given. */
   today?: boolean | null;
   /** Explains how memories were chosen, and adds their `score`, `similarity` and `excerpt`. */
   explain?: boolean | null;
@@ -1161,8 +1107,7 @@ export interface PromptBody {
    * `strict`: only memories that are clearly related. `broad` adds the next best as guesses, until the memories have
    * 2 000 tokens, and `full` until the budget is spent. A prompt has all earlier messages if they fit: with `broad`,
    * up to 6 000 tokens. There are no guesses with `long_term_top_k`, `similarity_threshold` or `turns`. Default:
-   * `ENGRAM_RECALL_MODE`; for a context with both `as_of` and `now`, `strict`, unless they are those of a trace that
-   * the node still has.
+   * `ENGRAM_RECALL_MODE`.
    */
   recall?: "broad" | "full" | "strict" | null;
   /** Like `long_term_top_k`, but guesses are still added. It takes one or the other. */
@@ -1221,15 +1166,12 @@ export interface ContextBody {
    * a browser's `Etc/Unknown`: the offset of `now`, else that of the user's latest message that has one, else UTC.
    */
   time_zone?: string | null;
-  /**
-   * Adds the weekday and date. Default: true if `now` is given; for a context with `as_of`, only if its offset is
-   * not `Z` or `+00:00`, or if it repeats a trace of this node that had the date.
-   */
+  /** Adds the weekday and date. Default: true if `now` is given. */
   today?: boolean | null;
   /** Explains how memories were chosen, and adds their `score`, `similarity` and `excerpt`. */
   explain?: boolean | null;
-  /** Adds `messages` for a model's API. `block` marks the text as memory, for a user's turn. */
-  format?: "anthropic" | "block" | "openai" | "text" | null;
+  /** `block` marks the text as memory, for a user's turn. */
+  format?: "block" | "text" | null;
   /** False: skips the node's reranker, if it has one. */
   rerank?: boolean | null;
   /** False: omits the section `profile`, a model's notes about the user. */
@@ -1243,8 +1185,7 @@ export interface ContextBody {
    * `strict`: only memories that are clearly related. `broad` adds the next best as guesses, until the memories have
    * 2 000 tokens, and `full` until the budget is spent. A prompt has all earlier messages if they fit: with `broad`,
    * up to 6 000 tokens. There are no guesses with `long_term_top_k`, `similarity_threshold` or `turns`. Default:
-   * `ENGRAM_RECALL_MODE`; for a context with both `as_of` and `now`, `strict`, unless they are those of a trace that
-   * the node still has.
+   * `ENGRAM_RECALL_MODE`.
    */
   recall?: "broad" | "full" | "strict" | null;
   /** Like `long_term_top_k`, but guesses are still added. It takes one or the other. */
@@ -2668,8 +2609,8 @@ export interface RecallView {
   /** The log index that it read at: a value for `as_of`. */
   index: number;
   /**
-   * The time that the query was relative to: a value for `now`. It keeps the request's offset, but has `-00:00`
-   * where a time with `Z` added the date to a context.
+   * The time that the query was relative to: a value for `now`. Pass it unchanged: `Z` leaves the user's time zone,
+   * and `+00:00` sets UTC.
    */
   now: string;
   /** The length of the context; null for a search. */

@@ -9,23 +9,19 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any, Literal, overload
 
 from msgspec import field
-from msgspec.structs import force_setattr
 
 from engram_client import display
-from engram_client.chat_messages import Turn as Turn  # noqa: PLC0414 - its name is known here
 from engram_client.results import Result
 
 if TYPE_CHECKING:
     Consistency = Literal["linearizable", "local"]
-    Format = Literal["anthropic", "block", "openai", "text"]
+    Format = Literal["block", "text"]
     Order = Literal["asc", "desc"]
     Role = Literal["assistant", "system", "tool", "user"]
     Scope = Literal["agent", "session", "user"]
     Visibility = Literal["Private", "Shared"]
-    Turns = Any  # each SDK has types of its own for them
 else:  # a newer node may say what this client does not know yet
     Consistency = Format = Order = Role = Scope = Visibility = str
-    Turns = list[dict[str, Any]] | None
 
 
 class Login(Result, frozen=True, kw_only=True, omit_defaults=True):
@@ -738,7 +734,7 @@ class DeletedRecords(Result, frozen=True, kw_only=True, omit_defaults=True):
 
 
 class Context(Result, frozen=True, kw_only=True, omit_defaults=True):
-    """A context. The budget applies to `context`; `system` and `messages` have the same content in the format of a model's API.
+    """A context. The budget applies to `context`; a prompt's `arguments` have the same content in the format of a model's API.
 
     The last user message and the newest message are always included. If one of them does not fit, its beginning and end are
     shown, and a question in the middle of a pasted log, with `[… 12 345 tokens left out …]` for the rest. A long memory is cut
@@ -767,11 +763,6 @@ class Context(Result, frozen=True, kw_only=True, omit_defaults=True):
     best unrelated messages, as `threshold`."""
     index: int
     """The log index that the context was read at."""
-    system: str | None = None
-    """With `format=anthropic`: the system prompt."""
-    messages: Turns = None
-    """With `format=openai` or `anthropic`: the messages, ready to send. By default there are none: the text is in
-    `context`."""
     arguments: dict[str, Any] | None = None
     """Of a prompt: those of the provider's call."""
     look_ups: "list[LookUpView] | None" = None
@@ -783,13 +774,9 @@ class Context(Result, frozen=True, kw_only=True, omit_defaults=True):
     explain: "ContextExplained | None" = None
     """With `explain`: how the memories were chosen."""
 
-    def __post_init__(self) -> None:
-        if self.messages:
-            force_setattr(self, "messages", [Turn(each) for each in self.messages])
-
     @property
     def text(self) -> str:
-        """The whole context as one text for a prompt, in every format; the same as `context` and `str()`."""
+        """The whole context as one text for a prompt; the same as `context` and `str()`."""
         return self.context
 
     def __str__(self) -> str:
@@ -1058,12 +1045,11 @@ class SessionContextBody(Result, frozen=True, kw_only=True, omit_defaults=True):
     """The user's time zone by its IANA name, such as `Europe/Berlin`, or an offset such as `+05:30`. Default, and for a
     browser's `Etc/Unknown`: the offset of `now`, else that of the user's latest message that has one, else UTC."""
     today: bool | None = None
-    """Adds the weekday and date. Default: true if `now` is given; for a context with `as_of`, only if its offset is not
-    `Z` or `+00:00`, or if it repeats a trace of this node that had the date."""
+    """Adds the weekday and date. Default: true if `now` is given."""
     explain: bool | None = None
     """Explains how memories were chosen, and adds their `score`, `similarity` and `excerpt`."""
     format: Format | None = None
-    """Adds `messages` for a model's API. `block` marks the text as memory, for a user's turn."""
+    """`block` marks the text as memory, for a user's turn."""
     rerank: bool | None = None
     """False: skips the node's reranker, if it has one."""
     profile: bool | None = None
@@ -1075,8 +1061,7 @@ class SessionContextBody(Result, frozen=True, kw_only=True, omit_defaults=True):
     """`strict`: only memories that are clearly related. `broad` adds the next best as guesses, until the memories have
     2 000 tokens, and `full` until the budget is spent. A prompt has all earlier messages if they fit: with `broad`, up
     to 6 000 tokens. There are no guesses with `long_term_top_k`, `similarity_threshold` or `turns`. Default:
-    `ENGRAM_RECALL_MODE`; for a context with both `as_of` and `now`, `strict`, unless they are those of a trace that the
-    node still has."""
+    `ENGRAM_RECALL_MODE`."""
     max_matches: int | None = None
     """Like `long_term_top_k`, but guesses are still added. It takes one or the other."""
     prompt: str | None = None
@@ -1127,8 +1112,7 @@ class PromptBody(Result, frozen=True, kw_only=True, omit_defaults=True):
     """The user's time zone by its IANA name, such as `Europe/Berlin`, or an offset such as `+05:30`. Default, and for a
     browser's `Etc/Unknown`: the offset of `now`, else that of the user's latest message that has one, else UTC."""
     today: bool | None = None
-    """Adds the weekday and date. Default: true if `now` is given; for a context with `as_of`, only if its offset is not
-    `Z` or `+00:00`, or if it repeats a trace of this node that had the date."""
+    """Adds the weekday and date. Default: true if `now` is given."""
     explain: bool | None = None
     """Explains how memories were chosen, and adds their `score`, `similarity` and `excerpt`."""
     format: str | None = None
@@ -1144,8 +1128,7 @@ class PromptBody(Result, frozen=True, kw_only=True, omit_defaults=True):
     """`strict`: only memories that are clearly related. `broad` adds the next best as guesses, until the memories have
     2 000 tokens, and `full` until the budget is spent. A prompt has all earlier messages if they fit: with `broad`, up
     to 6 000 tokens. There are no guesses with `long_term_top_k`, `similarity_threshold` or `turns`. Default:
-    `ENGRAM_RECALL_MODE`; for a context with both `as_of` and `now`, `strict`, unless they are those of a trace that the
-    node still has."""
+    `ENGRAM_RECALL_MODE`."""
     max_matches: int | None = None
     """Like `long_term_top_k`, but guesses are still added. It takes one or the other."""
     system: str | None = None
@@ -1188,12 +1171,11 @@ class ContextBody(Result, frozen=True, kw_only=True, omit_defaults=True):
     """The user's time zone by its IANA name, such as `Europe/Berlin`, or an offset such as `+05:30`. Default, and for a
     browser's `Etc/Unknown`: the offset of `now`, else that of the user's latest message that has one, else UTC."""
     today: bool | None = None
-    """Adds the weekday and date. Default: true if `now` is given; for a context with `as_of`, only if its offset is not
-    `Z` or `+00:00`, or if it repeats a trace of this node that had the date."""
+    """Adds the weekday and date. Default: true if `now` is given."""
     explain: bool | None = None
     """Explains how memories were chosen, and adds their `score`, `similarity` and `excerpt`."""
     format: Format | None = None
-    """Adds `messages` for a model's API. `block` marks the text as memory, for a user's turn."""
+    """`block` marks the text as memory, for a user's turn."""
     rerank: bool | None = None
     """False: skips the node's reranker, if it has one."""
     profile: bool | None = None
@@ -1205,8 +1187,7 @@ class ContextBody(Result, frozen=True, kw_only=True, omit_defaults=True):
     """`strict`: only memories that are clearly related. `broad` adds the next best as guesses, until the memories have
     2 000 tokens, and `full` until the budget is spent. A prompt has all earlier messages if they fit: with `broad`, up
     to 6 000 tokens. There are no guesses with `long_term_top_k`, `similarity_threshold` or `turns`. Default:
-    `ENGRAM_RECALL_MODE`; for a context with both `as_of` and `now`, `strict`, unless they are those of a trace that the
-    node still has."""
+    `ENGRAM_RECALL_MODE`."""
     max_matches: int | None = None
     """Like `long_term_top_k`, but guesses are still added. It takes one or the other."""
     prompt: str | None = None
@@ -2728,8 +2709,8 @@ class RecallView(Result, frozen=True, kw_only=True, omit_defaults=True):
     index: int
     """The log index that it read at: a value for `as_of`."""
     now: str
-    """The time that the query was relative to: a value for `now`. It keeps the request's offset, but has `-00:00` where
-    a time with `Z` added the date to a context."""
+    """The time that the query was relative to: a value for `now`. Pass it unchanged: `Z` leaves the user's time zone,
+    and `+00:00` sets UTC."""
     tokens: int | None = None
     """The length of the context; null for a search."""
     results: int

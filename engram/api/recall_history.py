@@ -49,8 +49,6 @@ class RecallRecord(Struct, frozen=True, kw_only=True):
     now_ms: int
     now_offset: str = "Z"
     """How the offset of `now` is written when the request is repeated."""
-    has_default_mode: bool = False
-    """Whether it is a context that took its `recall` from the node's setting."""
     tokens: int | None = None
     results: int = 0
     """Pieces or messages in the response."""

@@ -31,8 +31,6 @@ OPERATIONS: Final[Mapping[str, str]] = {
     "PUT /sessions/{session_id}/core-memory": "create_memory",
     "POST /import": "create_memory",
     "GET /sessions/{session_id}/context": "search_memory",
-    "GET /sessions/{session_id}/chat_context": "search_memory",
-    "GET /users/{user_id}/chat_context": "search_memory",
     "POST /sessions/{session_id}/prompt": "search_memory",
     "POST /users/{user_id}/prompt": "search_memory",
     "POST /users/{user_id}/look_up": "search_memory",

@@ -139,5 +139,6 @@ async def test_an_empty_assistant_message_is_accepted_and_sent_to_no_model(http:
     listed = await (await http.get("/sessions/s/messages")).json()
     assert [message.get("original", {}).get("content") for message in listed["messages"]] == [None, "", " \n"]
     for form in ("openai", "anthropic"):
-        context = await (await http.get(f"/sessions/s/context?format={form}")).json()
-        assert context["messages"] == [{"role": "user", "content": "hello?"}]
+        options = {"format": form, "today": False, "cache_markers": False}
+        prompt = await (await http.post("/sessions/s/prompt", json=options)).json()
+        assert prompt["arguments"]["messages"] == [{"role": "user", "content": "hello?"}]

@@ -1,6 +1,7 @@
 """A message may hold any JSON, and was perhaps stored by another version: no reader stumbles over it."""
 
 from datetime import UTC
+from itertools import product
 from typing import Any, get_args
 
 import msgspec
@@ -17,7 +18,7 @@ from engram.projections.primary.rows import MessageRow
 from engram.projections.primary.speaker_role import speaker_role
 from engram.recall.context.inputs import ContextSources
 from engram.recall.context.packing.candidates import ContextCandidates
-from engram.recall.context.packing.chat_messages import build_anthropic_messages, build_openai_messages
+from engram.recall.context.packing.prompt_turns import build_prompt_turns
 from engram.recall.context.packing.tool_calls import prepare_for_chat_api, render_calls_as_text
 from engram.recall.context.request import PromptRequest
 from engram.recall.prompt.arguments import build_arguments
@@ -150,9 +151,8 @@ def run_all_readers(original: object, text: str) -> None:
         render_calls_as_text(candidates, TOKENS.count)
         for max_tokens in (8000, 1):
             recent = prepare_for_chat_api(candidates, max_tokens, TOKENS.count).recent
-            for rows in (recent, [row]):
-                msgspec.json.encode([build_openai_messages("", rows), build_anthropic_messages(rows)])
-                build_openai_messages("", rows, left_out_tokens={0: 5})
+            for rows, dialect, left_out in product((recent, [row]), get_args(Dialect), ({}, {0: 5})):
+                msgspec.json.encode(build_prompt_turns(rows, {}, left_out, "", dialect))
         for dialect in get_args(Dialect):
             msgspec.json.encode(build_prompt(row, dialect))
             compact(row, dialect)

@@ -57,7 +57,8 @@ def test_agents_a_prefix_and_the_backend_each_keep_to_their_own(connect, session
 
     for name, user in users.items():
         assert contents(user.session()) == [f"a secret of the {name}"]
-        assert user.chat_context().messages[-1].content == f"a secret of the {name}"
+        assert user.prompt()["messages"][-1]["content"].endswith(f"a secret of the {name}")
+        assert name == "backend" or user.prompt(recall="full").context.text.count("a secret of") == 1
         assert len(user.search("secret")) == (4 if name == "backend" else 1)
     assert users["backend"].session().view().session_id == build_plain_id(session_id)
     assert contents(users["backend"].session(agent_id="shop")) == ["a secret of the shop"]

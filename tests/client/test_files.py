@@ -54,7 +54,7 @@ def test_every_context_takes_the_option_files(engram: Engram, user: User) -> Non
     contexts = [
         lambda **files: user.context(QUESTION, **files),
         lambda **files: engram.context(QUESTION, user_id=user.user_id, **files),
-        user.chat_context,
+        lambda **files: user.prompt(**files).context,
         user.session().context,
         lambda **files: user.session(f"new of {user.user_id}").context(QUESTION, scope="user", **files),
     ]
@@ -66,7 +66,7 @@ def test_files_is_sent_only_if_it_is_given(node: ServerProcess, wire: Faulty, ht
     user = Engram(node.url, http=http).user("nobody")
 
     user.context(QUESTION)
-    user.chat_context()
+    user.session().context(scope="user")
 
     assert [b"files" in request.content + request.url.query for request in wire.sent] == [False] * 3
 

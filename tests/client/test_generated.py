@@ -20,12 +20,10 @@ UNUSED = {
         "ADD_USER_MESSAGES",
         "LIST_USER_MESSAGES",
         "REWIND_USER",
-        "GET_USER_CHAT_CONTEXT",
         "GET_USER_CONTEXT",
         "BUILD_USER_CONTEXT",
         "SEARCH_OF_USER",
         "BUILD_USER_PROMPT",
-        "GET_CHAT_CONTEXT",
     ),
 }
 """Routes for pages, for orchestrators and Prometheus, and for operators, who hand out keys, confirm a clock or let a node send older files.

@@ -2,6 +2,7 @@
 
 import json
 from collections.abc import Iterator
+from datetime import datetime
 from itertools import pairwise
 from typing import Any
 
@@ -128,10 +129,7 @@ def test_a_tool_turn_only_grows_and_keeps_its_thinking_whatever_is_written_meanw
 
 
 @pytest.mark.parametrize("kind", ["message", "session", "fact", "file", "agent's file", "own message"])
-@pytest.mark.parametrize("is_chat_context", [False, True])
-def test_an_erasure_takes_effect_within_a_turn_and_ends_its_thinking(
-    engram: Engram, user: User, kind: str, *, is_chat_context: bool
-) -> None:
+def test_an_erasure_takes_effect_within_a_turn_and_ends_its_thinking(engram: Engram, user: User, kind: str) -> None:
     text, agent = "The code of my broken printer is 4711.", f"{user.user_id}-agent"
     chat, earlier = (user.session(f"{user.user_id}-{name}", agent_id=agent) for name in ("chat", "earlier"))
     files = engram.files(agent_id=agent) if kind == "agent's file" else user.files
@@ -144,29 +142,14 @@ def test_an_erasure_takes_effect_within_a_turn_and_ends_its_thinking(
     written = write()
     chat.add("What is the code of my broken printer?")
 
-    def ask() -> Any:
-        return chat.chat_context(format="anthropic").to_dict() if is_chat_context else chat.prompt("anthropic")
-
-    before = ask()
+    before = chat.prompt("anthropic")
     erase(written)  # while the model thinks
     chat.add_all([think(before, {"type": "tool_use", "id": "c", "name": "look_up", "input": {}})])
     chat.add_all([{"role": "user", "content": [{"type": "tool_result", "tool_use_id": "c"}]}])
 
-    assert ("4711" in str(before), "4711" in str(ask())) == (True, False)
-    assert count_thinking(ask()) == 0
-
-
-def test_chat_context_keeps_thinking_until_its_beginning_changes(user: User) -> None:
-    user.add("Refund my broken printer.")
-    counts = []
-    for step in range(6):
-        request = user.chat_context(format="anthropic", today=True).to_dict()
-        counts.append(count_thinking(request))
-        run_tool(user, request)
-        if step == 2:
-            user.pin("The user is a trade customer.")
-
-    assert counts == [0, 1, 2, 0, 0, 1]  # the log does not say whether the fourth step has seen the fact
+    after = chat.prompt("anthropic")
+    assert ("4711" in str(before), "4711" in str(after)) == (True, False)
+    assert count_thinking(after) == 0
 
 
 def test_a_turn_that_outgrows_its_room_displaces_the_rest_in_steps(user: User, sdks: Sdks) -> None:
@@ -349,6 +332,17 @@ def test_a_trace_repeats_its_prompt(engram: Engram, node: ServerProcess, user: U
     repeated = httpx2.get(f"{node.url}/sessions/{trace['session_id']}/context", params=parameters).json()
 
     assert repeated["arguments"] == prompt == user.prompt("anthropic", system=RULES, as_of=prompt.context.index)
+
+
+def test_the_now_of_a_trace_keeps_the_users_time_zone(node: ServerProcess, user: User) -> None:
+    user.add("What day is it?", at=datetime.fromisoformat("2026-05-13T04:00:00+09:00"))
+    prompt = user.prompt(now="2026-05-12T20:00:00Z")
+    [trace] = httpx2.get(f"{node.url}/recalls", params={"user_id": user.user_id}).json()["recalls"]
+
+    repeated = user.prompt(as_of=trace["index"], now=trace["now"])
+
+    assert "2026-05-13" in str(prompt)
+    assert repeated == prompt != user.prompt(now=datetime.fromisoformat(trace["now"]))
 
 
 def test_plain_http_gets_the_same_prompt(node: ServerProcess, user: User) -> None:

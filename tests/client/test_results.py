@@ -15,10 +15,12 @@ def user(engram: Engram, session_id: str) -> User:
 
 
 def test_results_become_json_with_all_their_fields(user: User) -> None:
-    hits, context = user.search("boat", explain=True), user.chat_context(explain=True)
+    hits, context = user.search("boat", explain=True), user.prompt(explain=True, today=False).context
 
     assert json.loads(json.dumps(hits.to_dict()))["results"][0]["metadata"] == {"page": 3}
-    assert json.loads(json.dumps(context.to_dict()))["messages"] == [{"role": "user", "content": "My boat is red."}]
+    assert json.loads(json.dumps(context.to_dict()))["arguments"]["messages"] == [
+        {"role": "user", "content": "My boat is red."}
+    ]
     assert user.search("boat", min_score=1).to_dict()["results"] == []
 
 

@@ -31,8 +31,8 @@ class TestUnwrittenSession:
         assert session.summaries().all() == []
         assert session.history().all() == []
         assert session.search("Where does Ann live?").results == []
-        context = session.context("Where does Ann live?", max_tokens=100, format="openai")
-        assert (context.context, context.tokens, context.max_tokens, context.messages) == ("", 0, 100, [])
+        context = session.context("Where does Ann live?", max_tokens=100)
+        assert (context.context, context.tokens, context.max_tokens) == ("", 0, 100)
 
     def test_view_of_an_unwritten_session_raises(self, session: Session) -> None:
         with pytest.raises(NotFoundError) as caught:
@@ -124,7 +124,7 @@ class TestAValueOfAnotherType:
     def test_string_as_a_time_is_rejected(self, session: Session) -> None:
         with pytest.raises(InvalidError, match="at is '2026-05-01'; it takes a datetime"):
             session.add("Hi", at="2026-05-01")  # type: ignore[arg-type]
-        with pytest.raises(InvalidError, match="now is 'today'; it takes a datetime"):
+        with pytest.raises(InvalidError, match="now is 'today'; it takes an RFC 3339 time"):
             session.search("Hi", now="today")  # type: ignore[arg-type]
 
 

@@ -94,11 +94,11 @@ def test_the_options_of_a_user_reach_the_node(engram: Engram, session_id: str) -
     user.session(session_id, agent_id="sailor").add("The boat has a sail.")
 
     message = user.session().message("m")
-    context = user.context("What did we talk about yesterday?", now=now, max_tokens=500, format="anthropic")
+    context = user.context("What did we talk about yesterday?", now=now, max_tokens=500, format="block")
 
     assert (message.name, message.metadata, message.data) == ("bot", {"a": 1}, [2])
     assert context.max_tokens == 500
-    assert "The boat is red." in (context.system or "")
+    assert "The boat is red." in context.text.partition("<recalled_memory>")[2]
     assert "sail" not in user.context("boat", without={"sessions": [session_id]}).text
     assert "red" not in user.context("boat", agent_id="sailor").text
     assert [hit.text for hit in user.search("boat", agent_id="sailor")] == ["The boat has a sail."]

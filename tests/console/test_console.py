@@ -160,8 +160,8 @@ def test_a_recall_is_found_by_the_id_in_the_agents_log(page: Page) -> None:
     expect(page.locator(".sheet")).to_contain_text("Allergic to walnuts.")
 
 
-def test_a_recall_for_a_chat_api_opens_with_the_tokens_that_the_agent_got(page: Page, node: ServerProcess) -> None:
-    got = call_api(node, "GET", "/sessions/weekend/context?format=openai&max_tokens=200", request_id="agent-44")
+def test_the_trace_of_a_prompt_opens_with_the_tokens_that_the_agent_got(page: Page, node: ServerProcess) -> None:
+    got = call_api(node, "GET", "/sessions/weekend/context?prompt=openai&max_tokens=200", request_id="agent-44")
     open_screen(page, "#/recalls?request=agent-44")
     page.locator("a.recall").click()
 

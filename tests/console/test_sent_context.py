@@ -54,20 +54,21 @@ def answer(node: ServerProcess, user: str) -> str:
 
 def check_shown(page: Page, got: Any) -> None:
     expect(page.locator(".fidelity b")).to_have_text(SAME)
-    assert page.evaluate(SHOWN_LINES) == list(filter(None, got["context"].split("\n")))
-    if "messages" in got:
+    if "arguments" in got:
         page.get_by_role("button", name="as sent").click()
-        sent = {"system": got["system"], "messages": got["messages"]} if got.get("system") else got["messages"]
-        assert json.loads(page.locator(".sheet pre").text_content() or "") == sent
+        assert json.loads(page.locator(".sheet > pre").text_content() or "") == got["arguments"]
+    else:
+        assert page.evaluate(SHOWN_LINES) == list(filter(None, got["context"].split("\n")))
 
 
 @pytest.mark.parametrize(
     ("route", "fields"),
     [
         ("GET /sessions/USER/context", {}),
-        ("GET /sessions/USER/chat_context", {"today": "true"}),
-        ("GET /sessions/USER/context", {"scope": "user", "format": "openai", "long_term_top_k": 0}),
-        ("POST /sessions/USER/context", {"scope": "agent", "format": "anthropic", "query": "dog\n" + "é " * 3_000}),
+        ("GET /sessions/USER/context", {"now": "2031-05-12T20:00:00Z"}),
+        ("POST /sessions/USER/prompt", {}),
+        ("GET /sessions/USER/context", {"scope": "user", "prompt": "openai", "long_term_top_k": 0}),
+        ("POST /sessions/USER/context", {"scope": "agent", "prompt": "anthropic", "query": "dog\n" + "é " * 3_000}),
         ("GET /context", {"user_id": "USER", "agent_id": "shop", "query": QUESTION}),
         ("POST /context", {"user_id": "USER", "agent_id": "vet", "other_agent_ids": ["shop"], "query": QUESTION}),
         ("POST /context", {"user_id": "USER", "query": QUESTION, "turns": {"count": 1}, "today": True}),
@@ -162,7 +163,7 @@ def test_the_turns_of_a_long_chat_have_all_that_was_sent_and_no_count_has_summar
 
 
 def test_the_settings_of_a_trace_are_in_words(page: Page, node: ServerProcess, user: str) -> None:
-    call_api(node, "GET", f"/sessions/{user}/chat_context?user_id={user}&max_matches=1&rerank=false")
+    call_api(node, "POST", f"/sessions/{user}/prompt?user_id={user}", {"max_matches": 1, "rerank": False})
 
     settings = open_screen(page, answer(node, user)).locator("summary", has_text="Settings")
 
@@ -208,21 +209,19 @@ def test_a_parameter_that_the_console_does_not_know_is_passed_on(page: Page, nod
     assert "of_next_year=7" in sent.value.url
 
 
-def test_a_context_with_tool_calls_opens_as_the_messages_that_were_sent(
+def test_a_prompt_with_tool_calls_opens_as_the_messages_that_were_sent(
     page: Page, node: ServerProcess, user: str
 ) -> None:
     for number in range(3):
         call = {"id": f"c{number}", "type": "function", "function": {"name": "look_up", "arguments": "{}"}}
         result = {"role": "tool", "tool_call_id": f"c{number}", "content": "Line one.\nLine two." * (number % 2)}
         add(node, user, user, {"role": "assistant", "content": None, "tool_calls": [call]}, result)
-    got = call_api(node, "GET", f"/sessions/{user}/context?format=openai")
+    got = call_api(node, "POST", f"/sessions/{user}/prompt", {})
 
     open_screen(page, answer(node, user))
 
     expect(page.locator(".turn .label")).to_have_text(["calls look_up", "result of look_up"] * 3)
     expect(locate_reason(page, "Lives in Malmö.")).to_have_text("pinned facts are always there")
-    page.get_by_role("button", name="Text", exact=True).click()
-    expect(page.locator(".part.conversation .piece")).to_have_count(2)
     check_shown(page, got)
 
 
@@ -335,7 +334,7 @@ def test_a_long_chat_has_its_summaries_only_if_they_were_sent_and_fits_a_phone(
     add(node, user, user, *({"role": "user", "content": text} for text in texts))
     while not call_api(node, "GET", f"/sessions/{user}")["counts"]["summaries"]:
         page.evaluate("new Promise(requestAnimationFrame)")
-    fields = {"scope": "user", "format": "openai", "max_matches": 20, "max_tokens": 4_000, "summaries": has_summaries}
+    fields = {"scope": "user", "max_matches": 20, "max_tokens": 4_000, "summaries": has_summaries}
     got = call_api(node, "POST", f"/sessions/{user}/context", fields)
 
     open_screen(page, answer(node, user))

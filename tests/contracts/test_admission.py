@@ -43,7 +43,6 @@ ROUTES = [
         for method in ("GET", "POST")
         for owner in ("", "/users/{user_id}", "/sessions/{session_id}")
     ),
-    *(f"GET {owner}/chat_context" for owner in ("/users/{user_id}", "/sessions/{session_id}")),
     *(f"POST {owner}/prompt" for owner in ("/users/{user_id}", "/sessions/{session_id}")),
 ]
 
@@ -236,7 +235,7 @@ def member(server):
         yield User(connection, background=())
 
 
-@pytest.mark.parametrize("route", [each for each in ROUTES if not each.endswith("chat_context")])
+@pytest.mark.parametrize("route", ROUTES)
 def test_a_member_gets_what_a_team_shares_and_no_more(user, member, route):
     member.store_conversation("03-01", "Hello.")
     member.store_conversation("01-05", "Hello.")

@@ -100,10 +100,8 @@ def _check_only_quoted(expectation: Expectation, context: ReceivedContext) -> st
     Engram's own lines begin at the margin. Below a memory, the lines of other speakers are indented by two spaces.
     """
     own = [heading for heading, section in HEADINGS.items() if context.texts_by_section.get(section)]
-    if context.form != "text":
-        own = own[:-1]  # the conversation is in messages of its own
     is_conversation = False
-    for line in context.written.splitlines():
+    for line in context.text.splitlines():
         indented = len(line) - len(line.lstrip())
         if line in own:
             own.remove(line)

@@ -4,7 +4,7 @@ import http.client
 import itertools
 import json
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from typing import Any, Final
 from urllib.parse import quote, urlencode
 
@@ -23,12 +23,9 @@ SECTIONS: Final = {"core": "facts", "summaries": "summary"}
 class ReceivedContext:
     """A context as an agent received it."""
 
-    form: str
+    recall: str
     budget: int
     text: str
-    """The whole context. In the message formats, each message is prefixed with its speaker."""
-    written: str
-    """The part that engram wrote: the whole text, or the system message."""
     texts_by_section: Mapping[str, Sequence[str]]
     """For each section, the full texts of the items that it includes in whole or in part."""
     asides: int
@@ -87,18 +84,17 @@ class SituationRun:
             self._node.request("POST", f"{self._session_path(self._entries_before_summary[-1].session)}/consolidate")
 
     def contexts(self) -> Iterator[ReceivedContext]:
-        """Yield the context in every form and budget that the situation is judged in."""
+        """Yield the context in every budget that the situation is judged in."""
         if self._situation.summarized is not None:
             self._wait_summarized(self._session_path(self._entries_before_summary[-1].session))
             self._write(self._situation.entries[self._situation.summarized :])
         for budget in self._situation.budgets:
-            for form in self._situation.forms:
-                yield self._fetch_context(budget, form)
+            yield self._fetch_context(budget, "strict")
 
     def broad_contexts(self) -> Iterator[ReceivedContext]:
         """After `contexts`, yield the text for every budget with guesses, as a node gives it by default."""
         for budget in self._situation.budgets:
-            yield replace(self._fetch_context(budget, self._situation.forms[0], recall="broad"), form="broad")
+            yield self._fetch_context(budget, "broad")
 
     def _session_path(self, session: Session) -> str:
         return f"/sessions/{quote(self._unique_id(session.name), safe='')}"
@@ -155,9 +151,9 @@ class SituationRun:
         _, listed = self._node.request("GET", f"{path}/summaries?limit=200")
         self._texts |= {summary["id"]: summary["text"] for summary in listed["summaries"]}
 
-    def _fetch_context(self, budget: int, form: str, **options: str) -> ReceivedContext:
+    def _fetch_context(self, budget: int, recall: str) -> ReceivedContext:
         session = self._situation.query_session
-        parameters = {"max_tokens": str(budget), "format": form, "now": self._situation.query_time.isoformat()}
+        parameters = {"max_tokens": str(budget), "recall": recall, "now": self._situation.query_time.isoformat()}
         if self._situation.query:
             parameters["query"] = self._situation.query
         if any(entry.session == session for entry in self._situation.entries):
@@ -166,36 +162,13 @@ class SituationRun:
         else:
             path = "/context"
             parameters["user_id"] = self._unique_id(session.user)
-        _, response = self._node.request("GET", f"{path}?{urlencode(parameters | options)}")
-        return self._parse_context(response, budget, form)
+        _, response = self._node.request("GET", f"{path}?{urlencode(parameters)}")
+        return self._parse_context(response, budget, recall)
 
-    def _parse_context(self, response: Json, budget: int, form: str) -> ReceivedContext:
+    def _parse_context(self, response: Json, budget: int, recall: str) -> ReceivedContext:
         ids = {section["name"]: [item["id"] for item in section["items"]] for section in response["sections"]}
         texts_by_section = {
             SECTIONS.get(name, name): [self._texts.get(one, "") for one in items] for name, items in ids.items()
         }
         asides = len(self._asides.intersection(ids.get("memories", ())))
-        if form == "text":
-            return ReceivedContext(form, budget, response["context"], response["context"], texts_by_section, asides)
-        messages = [
-            *([{"role": "system", "content": response["system"]}] if response.get("system") else []),
-            *response["messages"],
-        ]
-        written = "\n\n".join(str(message["content"]) for message in messages if message["role"] == "system")
-        return ReceivedContext(
-            form, budget, "\n\n".join(map(format_chat_message, messages)), written, texts_by_section, asides
-        )
-
-
-def format_chat_message(message: Json) -> str:
-    """Return a chat API message as text, prefixed with its speaker."""
-    content = message.get("content") or ""
-    parts = [{"type": "text", "text": content}] if isinstance(content, str) else content
-    texts = [
-        str(part.get("text") or part.get("content") or json.dumps(part, ensure_ascii=False))
-        for part in parts
-        if part != {"type": "text", "text": ""}
-    ]
-    called = [json.dumps(call["function"], ensure_ascii=False) for call in message.get("tool_calls") or ()]
-    who = " ".join(filter(None, (message["role"], message.get("name"))))
-    return f"{who}: " + "\n".join([*texts, *called])
+        return ReceivedContext(recall, budget, response["context"], texts_by_section, asides)

@@ -33,7 +33,7 @@ _TIMES = re.compile(
 )
 _TALK = re.compile(r"(?P<count>\d+) messages of (?P<name>\w+)(?:, (?P<a_day>\d+) a day)?")
 _SUMMARIZED: Final = "the conversation is summarized"
-_SETTING = re.compile(r"(?P<name>query|scope|budget|form): (?P<value>.+)")
+_SETTING = re.compile(r"(?P<name>query|scope|budget): (?P<value>.+)")
 _EXPECTATION = re.compile(
     r"(?P<kind>shows|at most|not|line|quoted|outdated|said by [^:]+?|memories|small talk)(?: (?P<number>\d+) of)?"
     rf"(?: in (?P<place>{SECTION_PATTERN}))?(?: at (?P<budget>\d+))?: (?P<words>.+)"
@@ -250,8 +250,6 @@ def parse_situation(path: Path, lines: Sequence[tuple[int, str]]) -> Situation:
     )
     if "budget" in parser.settings:
         parsed = replace(parsed, budgets=[int(budget) for budget in parser.settings["budget"].split(",")])
-    if "form" in parser.settings:
-        parsed = replace(parsed, forms=[form.strip() for form in parser.settings["form"].split(",")])
     return parsed
 
 

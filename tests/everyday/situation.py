@@ -8,8 +8,6 @@ from pathlib import Path
 SMALL, LARGE = 800, 8000
 """Budgets in tokens, at which a situation is judged unless it says otherwise."""
 
-FORMS = ("text", "openai", "anthropic")
-
 
 @dataclass(frozen=True, slots=True)
 class Session:
@@ -69,7 +67,6 @@ class Situation:
     """The number of entries after which the conversation is summarized. The remaining entries are written afterwards."""
     scope: str = "user"
     budgets: Sequence[int] = (SMALL, LARGE)
-    forms: Sequence[str] = FORMS
 
     @property
     def theme(self) -> str:

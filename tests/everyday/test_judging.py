@@ -10,7 +10,7 @@ MOVED = "Memories:\n- [2026-04-18] user: Our new address is 3 Elm Street.\n\nCon
 
 
 def make_context(text: str, **texts_by_section: list[str]) -> ReceivedContext:
-    return ReceivedContext("text", 800, text, text, texts_by_section, asides=2)
+    return ReceivedContext("strict", 800, text, texts_by_section, asides=2)
 
 
 def is_good(text: str, kind: str, *words: str, number: int = 1, **texts_by_section: list[str]) -> bool:

@@ -32,16 +32,16 @@ class Verdict:
 
     @property
     def reason(self) -> str:
-        """The first fault, with the format and budget at which it occurs."""
+        """The first fault, with the mode and budget at which it occurs."""
         context, context_faults = self.failed[0]
-        return f"{context_faults[0]} ({context.form}, {context.budget} tokens)"
+        return f"{context_faults[0]} ({context.recall}, {context.budget} tokens)"
 
     def report(self) -> str:
         """Return each distinct fault with where it occurs, followed by the first failing context as the agent received it."""
         locations_by_fault: dict[str, list[str]] = {}
         for context, context_faults in self.failed:
             for fault in context_faults:
-                locations_by_fault.setdefault(fault, []).append(f"{context.form} {context.budget}")
+                locations_by_fault.setdefault(fault, []).append(f"{context.recall} {context.budget}")
         lines = [f"  {fault}\n      in: {', '.join(where)}" for fault, where in locations_by_fault.items()]
         return "\n".join(
             [
@@ -61,7 +61,7 @@ def format_heading(situation: Situation) -> str:
 def format_with_margin(context: ReceivedContext) -> str:
     """Return a context with a left margin that shows where it ends."""
     text = "\n".join(f"  | {line}" for line in context.text.split("\n"))
-    return f"  the context as {context.form}, {context.budget} tokens:\n{text}"
+    return f"  the {context.recall} context, {context.budget} tokens:\n{text}"
 
 
 class Stage:

@@ -17,12 +17,11 @@ async def test_profile_is_in_every_context_of_its_user_and_no_other(api):
         f"- [2026-03-01] Noted: {text}\n" for text in ("wheelchair", "in Oslo", "jazz")
     )
 
-    text, openai, anthropic = [
-        await api.call("GET", f"/sessions/new/context?format={name}") for name in ("text", "openai", "anthropic")
-    ]
+    text = await api.call("GET", "/sessions/new/context")
+    prompt = await api.call("POST", "/sessions/new/prompt", {})
 
     assert text["context"] == f"{profile}\nConversation:\nuser: book a table"
-    assert openai["messages"][0]["content"] == anthropic["system"] == profile.rstrip()
+    assert profile in prompt["arguments"]["messages"][0]["content"]
     assert "Noted" not in (await api.call("GET", "/sessions/new/context?profile=false"))["context"]
     assert "wheelchair" not in await api.context("bob")
 

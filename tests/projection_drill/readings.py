@@ -24,7 +24,7 @@ PAST_MOMENTS = 3
 """The number of parts into which the log up to the last write is divided for `as_of` reads."""
 SCOPES = ("session", "agent", "user")
 BUDGETS = (0, 200, 1_000_000)
-FORMATS = ("text", "openai", "anthropic")
+FORMATS = ("text", "block")
 STATUSES = frozenset({200, 404})
 
 ResponsesByRequest = dict[str, Any]

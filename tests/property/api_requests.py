@@ -204,13 +204,11 @@ CHAT: Mapping[str, st.SearchStrategy[ApiRequest]] = {
         lambda owner, item, text: ApiRequest("add_user_messages", (owner,), body={"role": "user", "content": text, "id": item}), OWNER, ITEM, TEXT
     ),
     "list_user_messages": st.builds(lambda owner, past: ApiRequest("list_user_messages", (owner,), writes_ago=past), OWNER, PAST),
-    "get_user_chat_context": st.builds(lambda owner, past: ApiRequest("get_user_chat_context", (owner,), writes_ago=past), OWNER, PAST),
     "get_user_context": st.builds(lambda owner, text: ApiRequest("get_user_context", (owner,), query={"query": text}), OWNER, TEXT),
     "build_user_context": st.builds(lambda owner, text: ApiRequest("build_user_context", (owner,), body={"query": text}), OWNER, TEXT),
     "search_of_user": st.builds(
         lambda owner, text, past: ApiRequest("search_of_user", (owner,), body=search_body(text), writes_ago=past), OWNER, TEXT, PAST
     ),
-    "get_chat_context": st.builds(lambda session, past: ApiRequest("get_chat_context", (session,), writes_ago=past), SESSION, PAST),
     "build_prompt": st.builds(lambda session, past: ApiRequest("build_prompt", (session,), body={}, writes_ago=past), SESSION, PAST),
     "build_user_prompt": st.builds(lambda owner, past: ApiRequest("build_user_prompt", (owner,), body={}, writes_ago=past), OWNER, PAST),
     "look_up": st.builds(lambda owner, text, past: ApiRequest("look_up", (owner,), body={"query": text}, writes_ago=past), OWNER, TEXT, PAST),

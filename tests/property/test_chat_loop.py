@@ -1,7 +1,7 @@
 """Two conversations of a user mix tool calls, edits and regenerations on a real node.
 
-Each context can be sent to the model, ends with its own turn, and lacks nothing of that turn while the budget has room. Each prompt
-is accepted through the real SDKs, has their types, and only grows within a turn, whatever the other conversation writes meanwhile. Earlier
+Each prompt is accepted through the real SDKs, has their types, and lacks nothing of its latest turns if the budget is ample. It
+only grows within a turn, whatever the other conversation writes meanwhile. Earlier
 writes of every kind arrive again at any time, and change nothing.
 
 The same holds on a node with the recall model, frontends and keys, while vectors arrive.
@@ -14,14 +14,13 @@ from itertools import count
 from random import Random
 
 import httpx2
-import msgspec
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from engram.inference.pretrained.sentence_model import MINILM_NAME
 from engram_client import ConflictError, Engram, Prompt, Session, User
-from tests.chat_apis.rules import CHECKS, drop_cache_markers, sign_prefix
+from tests.chat_apis.rules import drop_cache_markers, sign_prefix
 from tests.chat_apis.sdks import Sdks, count_text_tokens
 from tests.chat_apis.server import ModelServer
 from tests.deadlines import EMBEDDED_S_MAX, wait_until
@@ -181,26 +180,6 @@ class Chat:
         expected = [message["id"] for turn in (self.opening, *self.turns) for message in turn]
         assert [message.id for message in self.session.messages()] == expected
 
-    def check_context(self, api: str) -> None:
-        ample = self.session.chat_context(format=api, max_tokens=AMPLE_TOKENS)
-        latest = [message for turn in (self.opening, *self.turns[-2:]) for message in turn]
-        assert not self.list_incomplete(ample, latest)
-
-        max_tokens = self.random.choice([8_000, 2_000, ample.tokens, self.random.randint(300, 300 + ample.tokens)])
-        context = self.session.chat_context(format=api, max_tokens=max_tokens)
-
-        for each in (ample, context):
-            CHECKS[api](msgspec.to_builtins(each.messages))
-            own_ids = {message["id"] for turn in (self.opening, *self.turns) for message in turn}
-            assert {item.id for item in list_conversation(each)} <= own_ids
-        assert context.tokens <= max_tokens
-        shown = [item.id for item in list_conversation(context)]
-        assert {self.turns[-1][0]["id"], *(message["id"] for message in self.opening)} <= set(shown)
-        if self.list_incomplete(context, self.turns[-1]):
-            assert max_tokens < ample.tokens
-            assert max_tokens - context.tokens < self.estimate_unusable_tokens(max_tokens)
-        assert shown[-1] == self.turns[-1][-1]["id"]
-
     def check_prompt(self, api: str, sdks: Sdks) -> None:
         prompt = self.session.prompt(
             api, max_tokens=self.prompt_tokens, cache_markers=self.random.choice([None, True]), explain=self.is_ranked
@@ -211,6 +190,10 @@ class Chat:
         assert {self.turns[-1][0]["id"], self.turns[-1][-1]["id"]} <= {
             each.id for each in list_conversation(prompt.context)
         }
+        if self.prompt_tokens == AMPLE_TOKENS:
+            assert not self.list_incomplete(prompt, [each for turn in self.turns[-2:] for each in turn])
+        own_ids = {message["id"] for turn in (self.opening, *self.turns) for message in turn}
+        assert {item.id for item in list_conversation(prompt.context) if item.index} <= own_ids
         earlier, self.sent[api] = self.sent.get(api), prompt
         if (
             earlier is not None
@@ -220,9 +203,9 @@ class Chat:
             before, now = (drop_cache_markers(each.get("input") or each["messages"]) for each in (earlier, prompt))
             assert now[: len(before)] == before
 
-    def list_incomplete(self, context, messages: list[dict]) -> list[str]:
-        items = {item.id: item for item in list_conversation(context)}
-        sent = json.dumps(msgspec.to_builtins([context.system, context.messages]))
+    def list_incomplete(self, prompt: Prompt, messages: list[dict]) -> list[str]:
+        items = {item.id: item for item in list_conversation(prompt.context)}
+        sent = json.dumps(prompt)
         return [
             name
             for name in (
@@ -230,14 +213,6 @@ class Chat:
             )
             if name not in items or items[name].left_out_tokens or sent.count(name) < 2
         ]
-
-    def estimate_unusable_tokens(self, max_tokens: int) -> float:
-        """A call is shown with all its results or not at all, and shortened texts grow in steps."""
-        calls = [message.get("tool_calls") or message.get("content", [message]) for message in self.turns[-1]]
-        largest = max(
-            (len(json.dumps(each)) // 2 + 50 * len(each) for each in calls if isinstance(each, list)), default=0
-        )
-        return largest + max_tokens / 16 + 30
 
 
 def list_conversation(context):
@@ -281,8 +256,6 @@ def play_chats(user: User, sessions: list[Session], random: Random, sdks: Sdks, 
         if random.random() < 0.3:
             deliver_again(random.sample(_sent_writes, 3), user, chats)
         if chat.step():
-            for api in CHECKS:
-                chat.check_context(api)
             for api in FORMATS:
                 chat.check_prompt(api, sdks)
 

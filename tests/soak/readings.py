@@ -103,7 +103,7 @@ def build_context_check(session: Session, rng: random.Random, question: str) -> 
     if rng.random() < 0.5:
         parameters["query"] = question
     if rng.random() < 0.5:
-        parameters["format"] = rng.choice(("text", "openai", "anthropic"))
+        parameters["format"] = rng.choice(("text", "block"))
     if rng.random() < 0.1:
         parameters["explain"] = "true"
 

@@ -71,9 +71,7 @@ def check_context(session: Session, response: Mapping[str, Any]) -> str | None:
         return f"the newest message {newest} is not in {format_tail(response['context'])}"
     if "left_out_tokens" in items[newest]:  # its middle had no room, and in a very small budget its end neither
         return None
-    is_included = all(
-        session.unique_word(newest) in str(response[form]) for form in ("context", "messages") if form in response
-    )
+    is_included = session.unique_word(newest) in response["context"]
     return (
         None if is_included else f"the text of the newest message {newest} is not in {format_tail(response['context'])}"
     )

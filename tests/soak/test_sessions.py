@@ -27,12 +27,6 @@ def test_a_context_has_the_newest_message_and_keeps_to_its_budget() -> None:
     assert sessions.check_context(tracked_session, context("user: text zqsx1m2k", tokens=21)) is not None
 
 
-def test_the_newest_message_is_in_every_form_of_a_context() -> None:
-    response = context("user: text zqsx1m2k") | {"messages": [{"role": "user", "content": "text"}]}
-
-    assert sessions.check_context(session("m2"), response) is not None
-
-
 def test_as_of_read_lacks_only_forgotten_messages() -> None:
     tracked_session, then = session("m1", "m3"), PastState(7, ("m1", "m2"))
 

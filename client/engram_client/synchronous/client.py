@@ -240,7 +240,7 @@ class Engram:
         min_score: float | None = None,
         relevant_only: bool = False,
         history: bool = False,
-        now: datetime | None = None,
+        now: datetime | str | None = None,
         as_of: AsOf = None,
         explain: bool = False,
         **unknown: Never,
@@ -279,7 +279,7 @@ class Engram:
         max_matches: int | None = None,
         long_term_top_k: int | None = None,
         similarity_threshold: float | None = None,
-        now: datetime | None = None,
+        now: datetime | str | None = None,
         today: bool | None = None,
         profile: bool = True,
         files: FilesMode | None = None,
@@ -295,8 +295,8 @@ class Engram:
         `recall` is "strict" for only what is clearly related. "broad" adds the next best as guesses, until the memories have 2 000
         tokens, and "full" until the budget is spent. By default the node decides. The items of guesses have `guess`.
         `max_matches` limits the memories besides the guesses. With `long_term_top_k`, `similarity_threshold` or `turns` there are no guesses.
-        `today` says whether it begins with the weekday and date; by default it does if `now` is given; with `as_of`, unless
-        `now` is in UTC.
+        `today` says whether it begins with the weekday and date; by default it does if `now` is given. To repeat a trace, pass
+        its `parameters`, its `index` as `as_of`, and its `now` as the text that it is.
         `profile=False` leaves out what a model has noted about the user.
         `files` is "relevant" (the node's default) for passages of files that are related to the query, "always" or "off".
         `without` names what you have already, as in `{"sessions": ["s1"]}`; `turns={"count": 2}` asks for whole turns as memories.

@@ -10,7 +10,7 @@ import msgspec
 
 from engram.api.handlers.context import apply_path_user, parse_owner
 from engram.api.handlers.message_filters import parse_message_filter
-from engram.api.handlers.recalls import find_repeated_recalls, record_recall, restore_traced_now
+from engram.api.handlers.recalls import record_recall
 from engram.api.http.responses import Reply, json_reply
 from engram.api.http.times import format_time, parse_fixed_zone, parse_time
 from engram.api.memory.reads import SearchScope
@@ -137,8 +137,6 @@ class _ParsedSearch(NamedTuple):
 async def _parse_search(context: RequestContext, body: SearchQuery | OwnersQuery) -> _ParsedSearch:
     check_text("query", body.query)
     now_ms = await context.memory.now_ms() if body.now is None else parse_time("now", body.now)
-    if repeated := find_repeated_recalls(context, "search", body.now):
-        body = msgspec.structs.replace(body, now=restore_traced_now(body.now, repeated))
     where, kinds = parse_message_filter(body.filter), body.kinds or DEFAULT_KINDS
     if where is not None and needs_labels(where) and (unlabelled := sorted(UNLABELLED_KINDS.intersection(kinds))):
         raise InvalidError(

@@ -37,12 +37,6 @@ class UserMessagesQuery(messages.MessagesQuery, frozen=True, kw_only=True):
     agent_id: AgentParam | None = None
 
 
-class UserChatQuery(contexts.ChatContextQuery, frozen=True, kw_only=True):
-    """The parameters of a chat's context, and its default session."""
-
-    agent_id: AgentParam | None = None
-
-
 class UserPromptQuery(AsOfQuery, frozen=True, kw_only=True):
     """The moment of a prompt, and its default session."""
 
@@ -74,12 +68,6 @@ async def rewind_user(context: QueryContext[AgentQuery]) -> Reply:
     return await messages.rewind(context)
 
 
-async def get_user_chat_context(context: QueryContext[UserChatQuery]) -> Reply:
-    """Return the `messages` for a model from a user's default session, as `GET /sessions/{session_id}/chat_context` does."""
-    await _select_default_session(context, context.query.agent_id)
-    return await contexts.get_chat_context(context)
-
-
 async def build_user_prompt(context: QueryContext[UserPromptQuery]) -> Reply:
     """Return the `arguments` for a model from a user's default session, as `POST /sessions/{session_id}/prompt` does."""
     await _select_default_session(context, context.query.agent_id)
@@ -106,6 +94,5 @@ ROUTES: Sequence[Route] = (
     _build_user_route(messages.ADD_ROUTE, add_user_messages),
     _build_user_route(messages.LIST_ROUTE, list_user_messages),
     _build_user_route(messages.REWIND_ROUTE, rewind_user),
-    _build_user_route(contexts.CHAT_ROUTE, get_user_chat_context),
     _build_user_route(contexts.PROMPT_ROUTE, build_user_prompt),
 )

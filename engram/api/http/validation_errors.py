@@ -39,6 +39,12 @@ def _find_mismatch(value: object, kind: inspect.Type, field: str) -> str | None:
     return None if find is None else find(value, kind, field)
 
 
+def _annotated_mismatch(value: object, kind: inspect.Metadata, field: str) -> str | None:
+    """`Meta.extra` can have a `hint`, for a mistake that the list of values does not explain."""
+    reason, hint = _find_mismatch(value, kind.type, field), (kind.extra or {}).get("hint")
+    return f"{reason}; {hint}" if reason and hint else reason
+
+
 def _union_mismatch(value: object, kind: inspect.UnionType, field: str) -> str | None:
     members = [member for member in kind.types if not isinstance(member, inspect.NoneType)]
     if value is None and len(members) < len(kind.types):
@@ -137,7 +143,7 @@ def _bool_mismatch(value: object, _kind: inspect.BoolType, field: str) -> str | 
 
 
 _MISMATCH_FINDERS: dict[type[inspect.Type], Callable[[object, Any, str], str | None]] = {
-    inspect.Metadata: lambda value, kind, field: _find_mismatch(value, kind.type, field),
+    inspect.Metadata: _annotated_mismatch,
     inspect.UnionType: _union_mismatch,
     inspect.StructType: _object_mismatch,
     inspect.ListType: _array_mismatch,

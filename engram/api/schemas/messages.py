@@ -10,7 +10,6 @@ from engram.api.schemas.resources import Count, LogIndex, NewMessage, PrivateMar
 from engram.events import MetadataValue, Role
 from engram.limits import BATCH_MESSAGES_MAX
 from engram.projections.primary.rows import EmbeddingStatus
-from engram.recall.context.packing.chat_messages import CONTENT_DESCRIPTION
 
 
 class ChatMessage(Struct, kw_only=True):
@@ -23,7 +22,10 @@ class ChatMessage(Struct, kw_only=True):
         Role | Literal["developer", "function"],
         Meta(description="`developer` is stored as `system`, and `function` as `tool`"),
     ]
-    content: Annotated[str | list[dict[str, Any]] | None, Meta(description=CONTENT_DESCRIPTION)] = None
+    content: Annotated[
+        str | list[dict[str, Any]] | None,
+        Meta(description="a text, or the API's list of parts; null: the message only calls tools"),
+    ] = None
     tool_calls: Annotated[list[dict[str, Any]] | None, Meta(description="the tools that the assistant calls")] = None
     tool_call_id: Annotated[str, Meta(description="the call that this message is the result of")] | None = None
     private: PrivateMark = None

@@ -76,12 +76,6 @@ async def test_an_agents_facts_are_of_many_users_and_left_out(http: ClientSessio
     assert list_sessions_by_section(owner_context) == {"core": [], "memories": ["s1", "s3"], "conversation": []}
 
 
-async def test_an_owner_context_can_be_formatted_for_a_model_api(http: ClientSession) -> None:
-    owner_context = await get_context(http, user_id="ann", query="cat", format="openai")
-
-    assert [message["role"] for message in owner_context["messages"]] == ["system"]
-
-
 async def test_the_owner_has_to_be_named(http: ClientSession) -> None:
     for response in (await http.post("/search", json={"query": "cat"}), await http.get("/context")):
         assert (response.status, (await response.json())["code"]) == (400, "invalid_value")

@@ -45,7 +45,7 @@ def list_items(context: Any, name: str = "memories") -> list[str]:
     return [f"{item['session_id']}/{item['id']}" for section in sections for item in section["items"]]
 
 
-@pytest.mark.parametrize("options", [{}, {"max_tokens": 60}, {"long_term_top_k": 1}, {"format": "openai"}])
+@pytest.mark.parametrize("options", [{}, {"max_tokens": 60}, {"long_term_top_k": 1}, {"format": "block"}])
 async def test_a_post_gets_what_a_get_gets(http: ClientSession, options: dict[str, Any]) -> None:
     params = {"query": CELERY, "now": NOW, **options}
 

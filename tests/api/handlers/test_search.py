@@ -146,10 +146,18 @@ async def test_a_zero_budget_gives_an_empty_context(http: ClientSession) -> None
 
 
 @pytest.mark.parametrize("form", ["openai", "anthropic"])
-async def test_a_context_comes_ready_to_send(http: ClientSession, form: str) -> None:
-    response = await http.get("/sessions/s1/context", params={"format": form})
+@pytest.mark.parametrize(
+    "path", ["/sessions/s1/context", "/sessions/unknown/context", "/users/ann/context", "/context"]
+)
+async def test_a_context_in_the_format_of_a_model_is_refused_and_points_to_prompt(
+    http: ClientSession, path: str, form: str
+) -> None:
+    responses = await http.get(path, params={"format": form}), await http.post(path, json={"format": form})
 
-    assert [turn["role"] for turn in (await response.json())["messages"]][-2:] == ["user", "assistant"]
+    for response in responses:
+        assert response.status == 400
+        assert f"format is '{form}'; it takes " in await response.text()
+        assert "call prompt: POST /sessions/{session_id}/prompt" in await response.text()
 
 
 async def test_memories_carry_their_numbers_only_when_asked(http: ClientSession) -> None:

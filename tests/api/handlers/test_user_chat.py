@@ -22,8 +22,8 @@ async def test_a_user_chats_edits_and_lists_without_a_session_id(http: ClientSes
     edit = {"to": "q1", "replacement": [{"role": "user", "content": "Book Bergen."}]}
     await send_request(http, "POST", "/users/ann/rewind", edit)
 
-    context = await send_request(http, "GET", "/users/ann/chat_context")
-    assert context["messages"] == [{"role": "user", "content": "Book Bergen."}]
+    prompt = await send_request(http, "POST", "/users/ann/prompt", {"today": False})
+    assert prompt["arguments"]["messages"] == [{"role": "user", "content": "Book Bergen."}]
     listed = await send_request(http, "GET", "/users/bob/messages")
     assert [message["content"] for message in listed["messages"]] == ["Book Lima."]
     assert (await send_request(http, "GET", f"/sessions/{build_plain_id('ann')}"))["user_id"] == "ann"
@@ -38,11 +38,11 @@ async def test_a_chat_with_an_agent_recalls_only_that_agents_conversations_and_t
     await add(http, "/users/ann/messages?agent_id=shop", "What about my kayak?")
     await add(http, "/users/ann/messages", "Tell me about my kayak.")
 
-    shop = (await send_request(http, "GET", "/users/ann/chat_context?agent_id=shop"))["context"]
-    general = (await send_request(http, "GET", "/users/ann/chat_context"))["context"]
+    shop = (await send_request(http, "POST", "/users/ann/prompt?agent_id=shop"))["context"]
+    general = (await send_request(http, "POST", "/users/ann/prompt"))["context"]
 
-    assert [word in shop for word in ("vegan", "red", "rash")] == [True, True, False]
-    assert [word in general for word in ("vegan", "red", "rash")] == [True, True, True]
+    assert [word in shop for word in ("vegan", "is red", "rash")] == [True, True, False]
+    assert [word in general for word in ("vegan", "is red", "rash")] == [True, True, True]
 
 
 @pytest.mark.parametrize(
@@ -51,7 +51,7 @@ async def test_a_chat_with_an_agent_recalls_only_that_agents_conversations_and_t
         ("POST", "messages", {"role": "user", "content": "Hello."}),
         ("GET", "messages", None),
         ("POST", "rewind", {"to": "m", "replacement": []}),
-        ("GET", "chat_context", None),
+        ("POST", "prompt", None),
     ],
 )
 async def test_a_session_of_another_owner_with_the_default_id_is_not_touched(

@@ -114,7 +114,7 @@ def test_langchains_trimmed_messages_stay_searchable_until_they_are_cleared(sess
 
     assert [message.text for message in history.messages] == ["A summary.", *TURNS[2:4], "Next."]
     assert session.search("walnuts").results[0].text == FACT
-    assert all(turn.content for turn in session.context(format="openai").messages or ())
+    assert all(turn["content"] for turn in session.prompt()["messages"])
     session.forget(session.search(TURNS[3]).results[0].id)
     assert [message.text for message in history.messages] == ["A summary.", TURNS[2], "Next."]
     history.clear()

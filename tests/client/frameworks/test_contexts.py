@@ -1,4 +1,4 @@
-"""What agents of each framework did with tools stands in contexts as the chat APIs take it."""
+"""What agents of each framework did with tools stands in prompts as the chat APIs take it."""
 
 from collections.abc import AsyncIterator, Mapping, Sequence
 from typing import Any
@@ -37,8 +37,8 @@ async def client(node: ServerProcess) -> AsyncIterator[AsyncEngram]:
 
 def check_contexts(session: Session, called: Sequence[str], results: Sequence[str]) -> None:
     """Check that both APIs take what the session knows, that tools were called, and what they returned."""
-    for_openai = session.context(format="openai").messages
-    for_anthropic = session.context(format="anthropic").messages
+    for_openai = session.prompt()["messages"]
+    for_anthropic = session.prompt("anthropic")["messages"]
     check_openai(for_openai)
     check_anthropic(for_anthropic)
 
@@ -116,7 +116,7 @@ async def test_user_text_beside_a_tool_result_keeps_the_user_role(client: AsyncE
     await save(memory, messages)
 
     check_contexts(session, ["find"], ["At the lake."])
-    assert session.context(format="openai").messages[-2:] == [
+    assert session.prompt(today=False)["messages"][-3:-1] == [
         {"role": "user", "content": "And my car?"},
         {"role": "assistant", "content": "No."},
     ]

@@ -12,5 +12,5 @@ def test_fastapi_encodes_results_as_to_dict_does(engram: Engram, session_id: str
     nothing = user.search("boat")
     written = user.add("My boat is red.")
 
-    for result in (nothing, written, user.search("boat", explain=True), user.context("boat"), user.chat_context()):
+    for result in (nothing, written, user.search("boat", explain=True), user.context("boat"), user.prompt().context):
         assert encoders.jsonable_encoder(result) == result.to_dict()

@@ -163,7 +163,6 @@ def build_tool_step(name: str) -> list[dict]:
         ("quinn", "POST", "/sessions/{session}/prompt", {"format": "anthropic"}),
         ("rosa", "POST", "/sessions/{session}/context", {"prompt": "anthropic", "scope": "user"}),
         ("sam", "GET", "/sessions/{session}/context?prompt=anthropic&scope=user", None),
-        ("tess", "GET", "/users/{user}/chat_context?format=anthropic", None),
     ],
 )
 def test_frontends_read_a_turn_like_the_main_process_also_after_erasures(

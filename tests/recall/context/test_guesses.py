@@ -236,18 +236,18 @@ def test_the_notice_is_no_item_for_a_client_that_counts_lines(user):
     assert sum(not line.startswith("    ") for line in lines) == len(FACTS)
 
 
-def test_a_trace_without_a_mode_that_the_node_does_not_know_is_repeated_strictly(user):
+def test_a_past_context_has_the_mode_of_the_node_unless_one_is_given(user):
     index = user.context(UNRELATED)["index"]
     trace = {"as_of": index, "now": "2026-03-19T08:00:00.123Z"}
 
-    counts = [len(guesses(user.context(UNRELATED, recall=mode, **trace))) for mode in (None, "broad", None)]
+    counts = [len(guesses(user.context(UNRELATED, recall=mode, **trace))) for mode in (None, "strict", None)]
 
-    assert counts == [0, len(FACTS), 0]
+    assert counts == [len(FACTS), 0, len(FACTS)]
 
 
 @pytest.mark.node
 @pytest.mark.parametrize("parameters", [{}, {"recall": "strict"}, {"long_term_top_k": 10}])
-def test_a_new_trace_is_repeated_with_its_own_parameters_or_with_those_of_the_request(user, parameters):
+def test_a_trace_is_repeated_with_its_own_parameters_or_with_those_of_the_request(user, parameters):
     first = user.context(UNRELATED, now=NOW, **parameters)["context"]
     [trace] = user.call("GET", f"/recalls?user_id={user.user_id}")["recalls"]
     moment = {"as_of": trace["index"], "now": trace["now"]}
@@ -332,7 +332,7 @@ def test_the_reasoning_in_a_reply_is_kept_but_neither_found_nor_recalled(user):
     assert user.search("walrus", relevant_only=True)["results"] == []
     assert user.search("2.6 bar loaded")["results"][0]["text"] == "Use 2.6 bar when loaded."
     assert user.call("GET", f"{session}/messages/m1")["content"] == reply
-    assert user.call("GET", f"{session}/context?format=openai")["messages"][-1]["content"] == reply
+    assert user.call("POST", f"{session}/prompt", {})["arguments"]["messages"][1]["content"] == reply
 
 
 @pytest.mark.parametrize("role", ["user", "assistant"])

@@ -1,15 +1,14 @@
 """What a client gets of a context that has summaries."""
 
 import msgspec
-import pytest
 
 from engram.recall.context.packing.candidates import ContextCandidates
 from engram.recall.context.packing.packing import pack_context
-from engram.recall.context.packing.response import Context, ContextFormat, build_context_response
+from engram.recall.context.packing.response import Context, build_context_response
 from tests.recall.rows import TOKENS, fact, hit, list_sections, message, summary
 
 
-def make_response(max_tokens: int, form: ContextFormat = "text") -> Context:
+def make_response(max_tokens: int) -> Context:
     candidates = ContextCandidates(
         sections=list_sections(
             [fact(1, "Lives in Oslo")],
@@ -22,7 +21,7 @@ def make_response(max_tokens: int, form: ContextFormat = "text") -> Context:
         similarity_threshold=None,
     )
     return build_context_response(
-        pack_context(candidates, max_tokens, TOKENS), "s1", max_tokens, 42, degraded=False, context_format=form
+        pack_context(candidates, max_tokens, TOKENS), "s1", max_tokens, 42, degraded=False, context_format="text"
     )
 
 
@@ -47,17 +46,3 @@ def test_a_summary_that_does_not_fit_is_listed_as_omitted() -> None:
     assert msgspec.to_builtins(make_response(100).omitted) == [
         {"id": "s4", "section": "summaries", "tokens": TOKENS.count("a word " * 100), "reason": "budget"}
     ]
-
-
-@pytest.mark.parametrize("form", ["openai", "anthropic"])
-def test_chat_formats_include_summaries_beside_the_conversation(form: ContextFormat) -> None:
-    context = make_response(100, form)
-
-    assert context.messages is not None
-    system = context.messages[0].content if form == "openai" else context.system
-    assert system == (
-        "Core memories:\n- Lives in Oslo\n\n"
-        "Summary:\n- [2026-05-01 to 2026-05-03] Ann moved.\n\n"
-        "Memories:\n- [2026-05-01] user: I like tea"
-    )
-    assert context.context == f"{system}\n\nConversation:\nuser: What do I like?"

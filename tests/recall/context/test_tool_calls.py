@@ -1,10 +1,9 @@
-"""What a context gives back goes into the next request to the API that it came from."""
+"""What a prompt gives back goes into the next request to the API that it came from."""
 
 import json
 from collections.abc import Sequence
 from typing import Any
 
-import msgspec
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
@@ -14,8 +13,8 @@ from engram.chat_formats.render import Dialect
 from engram.projections.primary.rows import MessageRow
 from engram.recall.context.packing.call_pairing import NO_RESULT, pair_calls_with_results
 from engram.recall.context.packing.candidates import ContextCandidates
-from engram.recall.context.packing.chat_messages import build_anthropic_messages, build_openai_messages
 from engram.recall.context.packing.packing import PackedContext, pack_context
+from engram.recall.context.packing.prompt_turns import PLACEHOLDER_ANSWER, PLACEHOLDER_LAST_TURN, build_prompt_turns
 from engram.recall.context.packing.tool_calls import (
     ARGUMENTS_LEFT_OUT,
     PARTS_LEFT_OUT,
@@ -82,16 +81,18 @@ def pack_for_api(rows: Sequence[MessageRow], max_tokens: int = 8000, dialect: Di
     return pack_context(prepare_for_chat_api(candidates, max_tokens, TOKENS.count, dialect), max_tokens, TOKENS)
 
 
+def build_turns(context: PackedContext, dialect: Dialect) -> list[Message]:
+    """Without the user's turn that a prompt adds after a final reply."""
+    turns = build_prompt_turns(context.conversation, context.notes, context.left_out_tokens, "", dialect)
+    return turns[:-1] if turns[-1]["content"] == PLACEHOLDER_LAST_TURN else turns
+
+
 def for_openai(context: PackedContext) -> list[Message]:
-    turns = build_openai_messages("", context.conversation, context.notes, context.left_out_tokens)
-    api_messages: list[Message] = json.loads(msgspec.json.encode(turns))
-    return api_messages
+    return build_turns(context, "openai")
 
 
 def for_anthropic(context: PackedContext) -> list[Message]:
-    turns = build_anthropic_messages(context.conversation, context.notes, context.left_out_tokens)
-    api_messages: list[Message] = json.loads(msgspec.json.encode(turns))
-    return api_messages
+    return build_turns(context, "anthropic")
 
 
 def test_calls_come_back_with_their_results() -> None:
@@ -140,7 +141,12 @@ def test_a_stopped_turn_keeps_the_call_that_has_run_and_says_that_the_other_has_
 
     context = pack_for_api(to_rows(sent))
 
-    assert for_openai(context) == [*sent[:3], openai_result("c2", NO_RESULT), sent[3]]
+    assert for_openai(context) == [
+        *sent[:3],
+        openai_result("c2", NO_RESULT),
+        {"role": "assistant", "content": PLACEHOLDER_ANSWER},
+        sent[3],
+    ]
     check_anthropic(for_anthropic(context))
 
 
@@ -217,7 +223,7 @@ def test_the_budget_counts_what_is_sent() -> None:
 def test_a_result_without_call_id_is_sent_as_user_text() -> None:
     context = pack_for_api(to_rows([TASK, message_with_custom_field("tool", "14 degrees")]))
 
-    assert for_openai(context) == [TASK, {"role": "user", "content": "tool: 14 degrees"}]
+    assert for_openai(context) == [{"role": "user", "content": f"{TASK['content']}\n\ntool: 14 degrees"}]
     assert for_anthropic(
         pack_for_api(to_rows([TASK, message_with_custom_field("tool", "14 degrees")]), dialect="anthropic")
     ) == [{"role": "user", "content": f"{TASK['content']}\n\ntool: 14 degrees"}]

@@ -54,7 +54,7 @@ export async function fetchLastTrace(id, before, signal) {
 }
 
 /**
- * Return a session's route with the settings of its last trace, if that had no summaries, as a prompt or a chat's context.
+ * Return a session's route with the settings of its last trace, if that had no summaries, as that of a prompt.
  *
  * @param {Route} route
  * @param {AbortSignal} signal

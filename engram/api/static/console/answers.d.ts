@@ -127,8 +127,6 @@ export interface Context {
   sections: Part[];
   omitted: LeftOut[];
   index: number;
-  system?: string | null;
-  messages?: Turn[] | null;
   arguments?: Record<string, unknown> | null;
   look_ups?: LookUpView[] | null;
   degraded?: boolean;
@@ -144,7 +142,7 @@ export interface ContextBody {
   time_zone?: string | null;
   today?: boolean | null;
   explain?: boolean | null;
-  format?: "anthropic" | "block" | "openai" | "text" | null;
+  format?: "block" | "text" | null;
   rerank?: boolean | null;
   profile?: boolean | null;
   files?: "always" | "off" | "relevant" | null;
@@ -1353,7 +1351,7 @@ export interface SessionContextBody {
   time_zone?: string | null;
   today?: boolean | null;
   explain?: boolean | null;
-  format?: "anthropic" | "block" | "openai" | "text" | null;
+  format?: "block" | "text" | null;
   rerank?: boolean | null;
   profile?: boolean | null;
   files?: "always" | "off" | "relevant" | null;
@@ -1534,27 +1532,6 @@ export interface Transfer {
 
 export interface Transferred {
   leader_id: number;
-}
-
-export interface Turn {
-  role: string;
-  content: string | Record<string, unknown>[] | null;
-  name?: string | null;
-  tool_calls?: Record<string, unknown>[] | null;
-  tool_call_id?: string | null;
-  function_call?: Record<string, unknown> | null;
-  refusal?: string | null;
-  audio?: Record<string, unknown> | null;
-  reasoning_content?: string | null;
-  reasoning?: string | null;
-  reasoning_details?: Record<string, unknown>[] | null;
-  reasoning_items?: Record<string, unknown>[] | null;
-  thinking?: string | null;
-  thinking_blocks?: Record<string, unknown>[] | null;
-  images?: unknown[] | null;
-  tool_name?: string | null;
-  provider_specific_fields?: Record<string, unknown> | null;
-  extra_content?: Record<string, unknown> | null;
 }
 
 export interface UsageStepView {

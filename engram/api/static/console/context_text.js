@@ -1,6 +1,6 @@
 // Renders a context in one of its forms: as turns, as a text item by item, as JSON, or as the request for it.
 
-import { buildApiUrl, buildContextRequest, request } from "./api.js";
+import { buildApiUrl, buildContextRequest } from "./api.js";
 import { copyToClipboard, h, setChildren, userText } from "./dom.js";
 import { renderSection } from "./context_pieces.js";
 import { icon } from "./icons.js";
@@ -10,9 +10,6 @@ import { renderTurns } from "./prompt_turns.js";
 /** @import { Section, View } from "./context_pieces.js" */
 
 const PREFIX_LENGTH = 120;
-
-/** @type {Record<string, string>} The formats that have messages. */
-export const FORMAT_LABELS = { openai: "OpenAI", anthropic: "Anthropic" };
 
 /**
  * Split the text of a context into its items, each located by its prefix; null if they do not add up to the text.
@@ -60,18 +57,16 @@ export function splitContextText({ context: text, sections }) {
 export function renderContextText(context, path, parameters, user, wasSent) {
   const text = h("div", { class: "sheet", role: "group", "aria-label": "The text that the model gets" });
   const view = { user, at: parameters.as_of };
-  const sentFormat = context.arguments ? "prompt" : parameters.format in FORMAT_LABELS ? parameters.format : "text";
   let copiedText = "";
   /** @param {string} format */
-  async function fetchText(format) {
+  function getText(format) {
     if (format === "text") return context.context;
     if (format === "curl") return formatCurl(path, parameters);
-    if (format === "turns" || format === sentFormat) return formatModelInput(context);
-    return formatModelInput(await request(path, buildContextRequest(path, { ...parameters, format })));
+    return JSON.stringify(context.arguments, null, 2);
   }
   /** @param {string} format */
-  async function showFormat(format) {
-    copiedText = await fetchText(format);
+  function showFormat(format) {
+    copiedText = getText(format);
     if (format === "turns") setChildren(text, renderTurns(context, view));
     else if (format === "text") setChildren(text, renderItems(context, view));
     else setChildren(text, [h("pre", {}, userText(copiedText))]);
@@ -87,11 +82,12 @@ export function renderContextText(context, path, parameters, user, wasSent) {
         "button",
         { "data-format": name, onclick: () => showFormat(name) },
         label,
-        wasSent && name === sentFormat && h("span", { role: "img", "aria-label": "as sent" }, " ✓"),
+        wasSent && name === (context.arguments ? "prompt" : "text") &&
+          h("span", { role: "img", "aria-label": "as sent" }, " ✓"),
       )
     ),
   );
-  showFormat(context.arguments || (wasSent && !isTextComplete(context)) ? "turns" : "text");
+  showFormat(context.arguments ? "turns" : "text");
   const title = context.arguments ? "The prompt" : "The text";
   const onclick = () => copyToClipboard(copiedText, title);
   const copy = h("button", { class: "quiet copy", onclick }, icon("copy"), "Copy");
@@ -105,18 +101,7 @@ export function renderContextText(context, path, parameters, user, wasSent) {
  */
 function listForms(context) {
   if (context.arguments) return { turns: "Turns", prompt: "JSON", curl: "curl" };
-  return { ...(context.messages && { turns: "Turns" }), text: "Text", ...FORMAT_LABELS, curl: "curl" };
-}
-
-/**
- * The text lacks tool calls, images and reasoning, which the messages have.
- *
- * @param {Context} context
- */
-function isTextComplete({ messages }) {
-  return (messages ?? []).every(({ role: _, content, name: _name, ...others }) =>
-    typeof content === "string" && !Object.keys(others).length
-  );
+  return { text: "Text", curl: "curl" };
 }
 
 /**
@@ -138,9 +123,4 @@ function formatCurl(path, contextParameters) {
   const command = `curl '${buildApiUrl(path, parameters).replaceAll("'", "%27")}'`;
   if (!body) return command;
   return `${command} -H 'Content-Type: application/json' -d '${JSON.stringify(body).replaceAll("'", "\\u0027")}'`;
-}
-
-/** @param {Context} context */
-function formatModelInput({ system, messages, arguments: prompt }) {
-  return JSON.stringify(prompt ?? (system ? { system, messages } : messages), null, 2);
 }

@@ -12,7 +12,7 @@ const ENCODED_DATA = /^(data:[^,]{0,100},)?[\w+/=-]{400,}$/;
  * @returns {Turn[]}
  */
 export function readTurns(context) {
-  const { system, messages, input } = /** @type {Record<string, any>} */ (context.arguments ?? context);
+  const { system, messages, input } = /** @type {Record<string, any>} */ (context.arguments);
   const opening = system ? [{ role: "system", content: system }] : [];
   const tools = new Map();
   return [...opening, ...(input ?? messages ?? [])].map((message) => readTurn(message, tools));

@@ -45,19 +45,14 @@ export function renderTurns(context, view) {
     messages: sources.filter(({ section }) => section === "conversation").map(({ item }) => item),
     lookUps: [...context.look_ups ?? []],
   };
-  const turns = readTurns(context).map(({ role, name, blocks }, position) => {
-    const isBareMemory = !context.arguments && position === 0 && sheet.memories.length > 0;
-    return h(
+  const turns = readTurns(context).map(({ role, name, blocks }) =>
+    h(
       "section",
       { class: "turn", "data-role": role },
       h("h3", { class: "role" }, userText(role), name && userText(name, "name")),
-      h(
-        "div",
-        {},
-        blocks.flatMap((block) => isBareMemory ? renderMemory(sheet, block.text) : renderBlock(sheet, block)),
-      ),
-    );
-  });
+      h("div", {}, blocks.flatMap((block) => renderBlock(sheet, block))),
+    )
+  );
   return foldDistantTurns(turns);
 }
 

@@ -29,17 +29,6 @@ PROFILE_HEADING = "About the user:"
 FILES_HEADING = "Files:"
 MEMORIES_HEADING = "Memories:"
 CONVERSATION_HEADING = "Conversation:"
-HEADINGS: Final = (
-    TODAY_HEADING,
-    CORE_HEADING,
-    INSTRUCTIONS_HEADING,
-    SUMMARY_HEADING,
-    KNOWLEDGE_HEADING,
-    PROFILE_HEADING,
-    FILES_HEADING,
-    MEMORIES_HEADING,
-    CONVERSATION_HEADING,
-)
 
 GUESSES_NOTICE = "    (Some may be unrelated to the request. Use only those that matter.)"
 """Below the heading of a section that has guesses. It is indented, because clients take any other line there for an item."""

@@ -1,21 +1,16 @@
-"""A context as messages that are ready to send to a model's API. Pure.
-
-What is recalled is a first system message for OpenAI, and the field `system` for Anthropic. The session's opening
-system messages follow it. The turn under way and the exchange before it are whole if they fit. If the newest call
-cannot fit with its results, they become plain text.
+"""Stored messages in the format of a model's API, for a prompt. Pure.
 
 A reply that Claude has paused stands last. Once the user speaks, its calls without a result are left out. Reasoning in
 tags such as `<think>` stays in the conversation, although summaries and notes use only the answer.
 """
 
 import re
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from itertools import count, groupby
 from operator import itemgetter
-from typing import Annotated, Any, Final
+from typing import Any, Final
 
 import msgspec
-from msgspec import Meta
 
 from engram.chat_formats.anthropic_blocks import THINKING_BLOCK_TYPES, list_parts
 from engram.chat_formats.block_copies import MEMORY_TAG
@@ -23,7 +18,6 @@ from engram.chat_formats.render import Dialect, Message
 from engram.projections.primary.rows import MessageRow
 from engram.recall.context.layout.render import (
     GAP_MARKER,
-    HEADINGS,
     SECTION_JOINER,
     format_turn_prefix,
     indent_continuation_lines,
@@ -32,105 +26,49 @@ from engram.recall.context.packing.originals import read_blocks
 from engram.recall.context.packing.speaker_labels import add_label, choose_labels
 from engram.recall.context.packing.tool_calls import to_api_messages
 
-PLACEHOLDER_FIRST_TURN = "(earlier messages are not shown)"
-"""First turn for Anthropic's API if the conversation shown starts with the assistant: the API wants a user turn first."""
-
 _openai_name = re.compile(r"[^\s<|\\/>]{1,64}")
 """Participant names that OpenAI accepts."""
 
 _invalid_id_character = re.compile(r"[^a-zA-Z0-9_-]")
 
-_context_markup = re.compile(
-    rf"^[^\S\n]*(?:(?:tool|system|assistant|user): |</?{MEMORY_TAG}|{re.escape(GAP_MARKER)}|\[\d{{4}}-\d\d-\d\d|"
-    rf"(?:{'|'.join(HEADINGS)})\s*$)",
-    re.MULTILINE,
-)
-"""Matches lines that look like engram's own headings and prefixes."""
-
 _prompt_markup = re.compile(
     rf"^[^\S\n]*+(?:(?:tool|system): |(?i:<[\s/]*+{MEMORY_TAG})|{re.escape(GAP_MARKER)})", re.MULTILINE
 )
-"""The same for a prompt. Its headings count only inside the block, so a user's own are harmless."""
+"""Matches lines that look like engram's own. Headings count only inside the block, so a user's own are harmless."""
 
 _TOOL_CHANGE_TYPES: Final = frozenset({"tool_addition", "tool_removal"})
-
-NO_NOTES: Final[Mapping[int, str]] = {}
-NO_LEFT_OUT_TOKENS: Final[Mapping[int, int]] = {}
 
 Block = dict[str, Any]
 Content = str | list[Block]
 
-CONTENT_DESCRIPTION: Final = "a text, or the API's list of parts; null: the message only calls tools"
-"""Shared with the messages that clients write: for equal schemas, client generators make a single type."""
 
-_REASONING_DESCRIPTION: Final = "the model's reasoning, for servers that expect it back under this name"
+class _OpenAiTurn(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """A message of Chat Completions, with the fields that OpenAI or a compatible server takes back."""
 
-
-class Turn(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """One message in the form that a model's API takes."""
-
-    role: Annotated[str, Meta(description="who wrote the message")]
-    content: Annotated[str | list[dict[str, Any]] | None, Meta(description=CONTENT_DESCRIPTION)]
-    name: Annotated[str, Meta(description="the speaker")] | None = None
-    tool_calls: Annotated[list[dict[str, Any]], Meta(description="the tools that the assistant calls")] | None = None
-    tool_call_id: Annotated[str, Meta(description="the call that this message is the result of")] | None = None
-    function_call: Annotated[dict[str, Any], Meta(description="a tool call in OpenAI's older form")] | None = None
-    refusal: Annotated[str, Meta(description="the model's refusal")] | None = None
-    audio: Annotated[dict[str, Any], Meta(description="the reference to an audio response")] | None = None
-    reasoning_content: Annotated[str, Meta(description=_REASONING_DESCRIPTION)] | None = None
-    reasoning: Annotated[str, Meta(description=_REASONING_DESCRIPTION)] | None = None
-    reasoning_details: Annotated[list[dict[str, Any]], Meta(description=_REASONING_DESCRIPTION)] | None = None
-    reasoning_items: Annotated[list[dict[str, Any]], Meta(description=_REASONING_DESCRIPTION)] | None = None
-    thinking: Annotated[str, Meta(description=_REASONING_DESCRIPTION)] | None = None
-    thinking_blocks: Annotated[list[dict[str, Any]], Meta(description=_REASONING_DESCRIPTION)] | None = None
-    images: Annotated[list[Any], Meta(description="pictures, as Ollama or LiteLLM has them")] | None = None
-    tool_name: Annotated[str, Meta(description="for Ollama: the tool whose result this is")] | None = None
-    provider_specific_fields: Annotated[dict[str, Any], Meta(description="what LiteLLM needs back")] | None = None
-    extra_content: Annotated[dict[str, Any], Meta(description="what Gemini needs back")] | None = None
+    role: str
+    content: str | list[dict[str, Any]] | None
+    name: str | None = None
+    tool_calls: list[dict[str, Any]] | None = None
+    tool_call_id: str | None = None
+    function_call: dict[str, Any] | None = None
+    refusal: str | None = None
+    audio: dict[str, Any] | None = None
+    reasoning_content: str | None = None
+    reasoning: str | None = None
+    reasoning_details: list[dict[str, Any]] | None = None
+    reasoning_items: list[dict[str, Any]] | None = None
+    thinking: str | None = None
+    thinking_blocks: list[dict[str, Any]] | None = None
+    images: list[Any] | None = None
+    tool_name: str | None = None
+    provider_specific_fields: dict[str, Any] | None = None
+    extra_content: dict[str, Any] | None = None
 
 
-def build_openai_messages(
-    system: str,
-    conversation: Sequence[MessageRow],
-    notes: Mapping[int, str] = NO_NOTES,
-    left_out_tokens: Mapping[int, int] = NO_LEFT_OUT_TOKENS,
-) -> list[Turn]:
-    """Return the messages for OpenAI's chat API: the background as a system message, then the conversation.
-
-    `notes` has the gap and date markers that precede some messages, by their ordinals.
-
-    Messages that were sent in a chat API's format come back in it. Other tool output becomes a user turn, since the API accepts a tool
-    result only right after its call.
-    """
-    turns = [Turn(role="system", content=system)] if system else []
-    names = _participant_names(conversation)
-    for message in conversation:
-        own_turns = _build_openai_turns(message, names, left_out_tokens.get(message.ordinal, 0))
-        turns += _prepend_note(notes[message.ordinal], own_turns) if message.ordinal in notes else own_turns
-    return list(_move_results_after_calls(turns))
-
-
-def _build_openai_turns(message: MessageRow, names: Collection[str], left_out_tokens: int) -> list[Turn]:
-    if message.original is not None:
-        return to_openai_turns(to_api_messages(message, "openai", left_out_tokens))
-    if message.role == "tool":
-        return [Turn(role="user", content=format_turn_prefix(message) + message.text)]
-    has_name = message.name is None or _openai_name.fullmatch(message.name) is not None
-    content = _format_message_text(message, () if has_name else names, _context_markup)
-    return [Turn(role=message.role, content=content, name=message.name if has_name else None)]
-
-
-def _prepend_note(note: str, turns: Sequence[Turn]) -> list[Turn]:
-    """Return a message's turns after a marker. A date goes into the user's own turn: many chat templates refuse two in a row."""
-    if turns and turns[0].role == "user" and turns[0].content and not note.startswith(GAP_MARKER):
-        return [msgspec.structs.replace(turns[0], content=join_contents([note, turns[0].content])), *turns[1:]]
-    return [Turn(role="user", content=note), *turns]
-
-
-def _move_results_after_calls(turns: Sequence[Turn]) -> Iterator[Turn]:
+def _move_results_after_calls(turns: Sequence[_OpenAiTurn]) -> Iterator[_OpenAiTurn]:
     """Yield turns with tool results right after their calls: other turns between them follow after the results."""
     pending_call_ids: set[object] = set()
-    deferred: list[Turn] = []
+    deferred: list[_OpenAiTurn] = []
     for turn in turns:
         if pending_call_ids and turn.role != "tool":
             deferred.append(turn)
@@ -144,29 +82,15 @@ def _move_results_after_calls(turns: Sequence[Turn]) -> Iterator[Turn]:
     yield from deferred
 
 
-def build_anthropic_messages(
-    conversation: Sequence[MessageRow],
-    notes: Mapping[int, str] = NO_NOTES,
-    left_out_tokens: Mapping[int, int] = NO_LEFT_OUT_TOKENS,
-) -> list[Turn]:
-    """Return the messages for Anthropic's API: user and assistant alternate, the user first.
+def to_anthropic_turns(messages: Iterable[Message]) -> list[Message]:
+    """Return messages of Anthropic's API so that no role follows itself, and no two calls have one id.
 
-    Tool results come first in the turn after their calls. Other tool and system messages become part of the user's turn, prefixed with
-    their role; consecutive messages of one role are joined by a blank line. A final assistant turn loses its trailing white space, which
-    that API rejects.
+    A final assistant turn loses its trailing white space, which that API rejects.
     """
-    turns = to_anthropic_turns(_iter_context_messages(conversation, notes, left_out_tokens))
-    if turns and turns[0].role == "assistant":
-        return [Turn(role="user", content=PLACEHOLDER_FIRST_TURN), *turns]
-    return turns
-
-
-def to_anthropic_turns(messages: Iterable[Message]) -> list[Turn]:
-    """Return messages of Anthropic's API so that no role follows itself, and no two calls have one id."""
     contents = _merge_same_role_turns(_merge_same_role_turns((each["role"], each["content"]) for each in messages))
-    turns = [Turn(role=role, content=content) for role, content in _make_call_ids_unique(contents)]
-    if turns and turns[-1].role == "assistant":
-        turns[-1] = Turn(role="assistant", content=_strip_trailing_whitespace(turns[-1].content))
+    turns: list[Message] = [{"role": role, "content": content} for role, content in _make_call_ids_unique(contents)]
+    if turns and turns[-1]["role"] == "assistant":
+        turns[-1]["content"] = _strip_trailing_whitespace(turns[-1]["content"])
     return turns
 
 
@@ -218,19 +142,6 @@ def _claim_unique_id(call_id: str, used_ids: set[str]) -> str:
     return unique_id
 
 
-def _iter_context_messages(
-    conversation: Sequence[MessageRow], notes: Mapping[int, str], left_out_tokens: Mapping[int, int]
-) -> Iterator[Message]:
-    """Yield the messages of a context for Anthropic. As released, only plain texts have names, and only in a group."""
-    names = _participant_names(conversation)
-    for message in conversation:
-        if message.original is None and message.role in {"user", "assistant"}:
-            forms = [{"role": message.role, "content": _format_message_text(message, names, _context_markup)}]
-        else:
-            forms = _render_message(message, "anthropic", left_out_tokens, None)
-        yield from _insert_note(forms, message, notes)
-
-
 def iter_api_messages(
     conversation: Sequence[MessageRow], notes: Mapping[int, str], left_out_tokens: Mapping[int, int], dialect: Dialect
 ) -> Iterator[Message]:
@@ -274,9 +185,9 @@ def _quote_markup(form: Message, message: MessageRow) -> Message:
 
     def quote(holder: Message, field: str) -> Message:
         text = holder.get(field)
-        if not isinstance(text, str):
+        if not isinstance(text, str) or not _prompt_markup.search(text):
             return holder
-        return {**holder, field: _format_message_text(message._replace(text=text), (), _prompt_markup)}
+        return {**holder, field: format_turn_prefix(message._replace(text=text)) + indent_continuation_lines(text)}
 
     if form.get("role") != "user":
         return form
@@ -285,27 +196,12 @@ def _quote_markup(form: Message, message: MessageRow) -> Message:
     return quote(form, "content")
 
 
-def to_openai_turns(messages: Iterable[Message]) -> list[Turn]:
+def to_openai_turns(messages: Iterable[Message]) -> list[Message]:
     """Return messages of Chat Completions with only the fields, and in the order, that the API accepts."""
     named = (each if _openai_name.fullmatch(each.get("name") or "") else each | {"name": None} for each in messages)
-    turns = [msgspec.convert({"content": None, **message}, Turn) for message in named]
-    return list(_move_results_after_calls(turns))
-
-
-def _participant_names(conversation: Sequence[MessageRow]) -> Collection[str]:
-    """Return the names of the users in a conversation; none if there is only one, who needs no name."""
-    names = {message.name for message in conversation if message.role == "user" and message.name}
-    return names if len(names) > 1 else ()
-
-
-def _format_message_text(message: MessageRow, names: Collection[str], markup: re.Pattern[str]) -> str:
-    """Return a message's text, with the speaker before it in a group, or if the text looks like engram's own lines."""
-    looks_like_markup = message.role == "user" and markup.search(message.text) is not None
-    return (
-        format_turn_prefix(message) + indent_continuation_lines(message.text)
-        if looks_like_markup or message.name in names
-        else message.text
-    )
+    turns = [msgspec.convert({"content": None, **message}, _OpenAiTurn) for message in named]
+    ordered: list[Message] = msgspec.to_builtins(list(_move_results_after_calls(turns)))
+    return ordered
 
 
 def join_contents(contents: Sequence[Content], text_type: str = "text") -> Content:
@@ -322,7 +218,7 @@ def join_contents(contents: Sequence[Content], text_type: str = "text") -> Conte
     return sorted(blocks, key=lambda block: block.get("type") != "tool_result")
 
 
-def _strip_trailing_whitespace(content: Content | None) -> Content | None:
+def _strip_trailing_whitespace(content: Content) -> Content:
     if isinstance(content, str):
         return content.rstrip()
     if content and content[-1].get("type") == "text":

@@ -1,4 +1,4 @@
-"""Packs a context in the format that was asked for, and gives up as little of its tool calls as the budget allows. Pure."""
+"""Packs a conversation in the format of a model's API, and gives up as little of its tool calls as the budget allows. Pure."""
 
 from collections.abc import Collection, Sequence
 
@@ -7,20 +7,14 @@ from engram.inference.tokens import TokenCounter
 from engram.projections.primary.rows import MessageRow
 from engram.recall.context.packing.candidates import ContextCandidates
 from engram.recall.context.packing.packing import PackedContext, pack_context
-from engram.recall.context.packing.response import ContextFormat
-from engram.recall.context.packing.tool_calls import (
-    STRUCTURE_SHARE,
-    flatten_tool_calls,
-    prepare_for_chat_api,
-    render_calls_as_text,
-)
+from engram.recall.context.packing.tool_calls import STRUCTURE_SHARE, flatten_tool_calls, prepare_for_chat_api
 
 
 def pack_in_format(
     candidates: ContextCandidates,
     latest: Sequence[MessageRow],
     max_tokens: int,
-    dialect: Dialect | ContextFormat,
+    dialect: Dialect,
     tokens: TokenCounter,
 ) -> PackedContext:
     """Return the context of the candidates. `latest` is the last turn with the exchange before it.
@@ -28,8 +22,6 @@ def pack_in_format(
     Large arguments and images are kept in `latest`, else in the last turn, if those fit with them. If the newest call does not fit even with
     shortened results, calls become plain text, of which a part can be shown: a model that sees no result would make its calls again.
     """
-    if dialect == "text" or dialect == "block":  # noqa: PLR1714 - mypy narrows only this form
-        return pack_context(render_calls_as_text(candidates, tokens.count), max_tokens, tokens)
     for ordinals in dict.fromkeys(frozenset(row.ordinal for row in rows) for rows in (latest, candidates.turn)):
         prepared, packed = _pack_for_api(candidates, max_tokens, dialect, tokens, ordinals)
         if not _is_crowded_by_large_parts(prepared, packed, ordinals, max_tokens):

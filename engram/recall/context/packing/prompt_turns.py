@@ -5,8 +5,6 @@ from itertools import groupby
 from operator import itemgetter
 from typing import Final
 
-import msgspec
-
 from engram.chat_formats.provider_tools import find_paused_dialect
 from engram.chat_formats.render import Dialect, Message
 from engram.projections.primary.rows import MessageRow
@@ -39,10 +37,9 @@ def build_prompt_turns(
     """
     turns: Iterable[Message] = chat_messages.iter_api_messages(conversation, notes, left_out_tokens, dialect)
     if dialect == "anthropic":
-        turns = msgspec.to_builtins(chat_messages.to_anthropic_turns(turns))
+        turns = chat_messages.to_anthropic_turns(turns)
     elif dialect == "openai":
-        turns = msgspec.to_builtins(chat_messages.to_openai_turns(turns))
-        turns = _append_notes_to_results(turns)
+        turns = _append_notes_to_results(chat_messages.to_openai_turns(turns))
     messages = _alternate(map(drop_markers, turns), dialect)
     if messages and find_paused_dialect(conversation[-1]) == dialect:
         return _alternate([{"role": "user", "content": last_note}, *messages], dialect) if last_note else messages

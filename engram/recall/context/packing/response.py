@@ -3,7 +3,7 @@
 from collections.abc import Iterator, Mapping, Sequence
 from itertools import chain
 from operator import attrgetter
-from typing import Annotated, Any, Final, Literal, assert_never
+from typing import Annotated, Any, Final, Literal
 
 import msgspec
 from msgspec import Meta, Struct
@@ -14,13 +14,11 @@ from engram.projections.primary.rows import MessageKey, MessageRow, message_key
 from engram.recall.context.layout.render import (
     format_memory_prefix,
     format_timestamp,
-    join_sections,
 )
 from engram.recall.context.layout.response_items import ContextPiece, Item, build_message_item
 from engram.recall.context.layout.sections import ListSection, SectionName
 from engram.recall.context.layout.token_costs import TokenCosts
 from engram.recall.context.packing.candidates import ContextCandidates, passes_similarity_threshold
-from engram.recall.context.packing.chat_messages import Turn, build_anthropic_messages, build_openai_messages
 from engram.recall.context.packing.packing import (
     REASONS_BY_RULE,
     OmissionReason,
@@ -33,7 +31,7 @@ from engram.recall.hits.search_types import SearchHit
 from engram.recall.ranking.candidates import RecallReason
 from engram.recall.ranking.explanation import HitExplained, ScopeExplained
 
-ContextFormat = Literal["text", "block", "openai", "anthropic"]
+ContextFormat = Literal["text", "block"]
 
 CandidateOutcome = Literal[
     "memory",
@@ -263,7 +261,7 @@ class LookUpView(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Context(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """A context. The budget applies to `context`; `system` and `messages` have the same content in the format of a model's API.
+    """A context. The budget applies to `context`; a prompt's `arguments` have the same content in the format of a model's API.
 
     The last user message and the newest message are always included. If one of them does not fit, its beginning and end are
     shown, and a question in the middle of a pasted log, with `[… 12 345 tokens left out …]` for the rest. A long memory is cut
@@ -296,16 +294,6 @@ class Context(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
         ),
     ]
     index: Annotated[int, Meta(description="the log index that the context was read at")]
-    system: Annotated[str, Meta(description="with `format=anthropic`: the system prompt")] | None = None
-    messages: (
-        Annotated[
-            list[Turn],
-            Meta(
-                description="with `format=openai` or `anthropic`: the messages, ready to send. By default there are none: the text is in `context`"
-            ),
-        ]
-        | None
-    ) = None
     arguments: Annotated[dict[str, Any], Meta(description="of a prompt: those of the provider's call")] | None = None
     look_ups: Annotated[list[LookUpView], Meta(description="with `memory_tool`: those in the prompt")] | None = None
     degraded: Annotated[
@@ -329,7 +317,6 @@ def build_context_response(
     context_format: ContextFormat,
 ) -> Context:
     """Build the response; `session_id` is that of the conversation, or empty."""
-    system, messages = _build_chat_messages(packed, context_format)
     background = packed.block.text if context_format == "block" else packed.background
     return Context(
         context=background + packed.text.removeprefix(packed.background),
@@ -338,8 +325,6 @@ def build_context_response(
         sections=_build_response_sections(packed, session_id),
         omitted=_list_left_out(packed),
         index=index,
-        system=system,
-        messages=messages,
         degraded=degraded,
     )
 
@@ -400,21 +385,6 @@ def add_excerpts(context: Context, packed: PackedContext, characters_max: int | 
 def _explain_left_out(left_out: LeftOut, piece: ContextPiece) -> LeftOut:
     name = piece.name if isinstance(piece, MessageRow) else None
     return msgspec.structs.replace(left_out, index=piece.log_index, excerpt=piece.text[:EXCERPT_CHARACTERS], name=name)
-
-
-def _build_chat_messages(packed: PackedContext, context_format: ContextFormat) -> tuple[str | None, list[Turn] | None]:
-    system = packed.background
-    match context_format:
-        case "text" | "block":
-            return None, None
-        case "openai":
-            return None, build_openai_messages(system, packed.conversation, packed.notes, packed.left_out_tokens)
-        case "anthropic":
-            opening, turns = packed.conversation[: packed.opening_count], packed.conversation[packed.opening_count :]
-            system = join_sections([system, *(message.text for message in opening)])
-            return system, build_anthropic_messages(turns, packed.notes, packed.left_out_tokens)
-        case _:
-            assert_never(context_format)
 
 
 def _build_piece_item(section: ListSection, row: ContextPiece, session_id: str) -> Item:

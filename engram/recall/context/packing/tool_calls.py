@@ -109,7 +109,7 @@ def prepare_for_chat_api(
 
 
 def _is_plain_text(candidates: ContextCandidates) -> bool:
-    if candidates.has_block and any(each.name and each.role == "assistant" for each in candidates.recent):
+    if any(each.name and each.role == "assistant" for each in candidates.recent):
         return False
     return all(message.original is None and message.text for message in candidates.conversation)
 
@@ -117,7 +117,7 @@ def _is_plain_text(candidates: ContextCandidates) -> bool:
 def _count_additions(message: MessageRow, candidates: ContextCandidates, count_tokens: Callable[[str], int]) -> int:
     """Return the tokens that a prompt adds to a message: notices for its look-ups, and an assistant's name."""
     tokens = count_look_up_tokens(message, count_tokens) if candidates.has_memory_tool else 0
-    if candidates.has_block and message.name:
+    if message.name:
         tokens += count_label_tokens(message, count_tokens)
     return tokens
 
