@@ -1,8 +1,7 @@
 """Lazy import of LanceDB, Lance (the library below it) and Arrow, without parts that engram does not use, and with small buffers.
 
 Importing LanceDB also loads a client for catalogue servers: generated code with a validator for each request and response.
-Before Python 3.12 it also checks the signature of each overriding method, through its bytecode. Together they take two thirds of
-the processor time, at each start of a node, while it begins to serve.
+That would cost processor time and memory at each start of a node, while it begins to serve.
 """
 
 import logging
@@ -16,7 +15,6 @@ from types import ModuleType, SimpleNamespace
 from typing import Any, Final
 
 CATALOG_CLIENT_PACKAGE: Final = "lance_namespace_urllib3_client"
-OVERRIDE_CHECKS_PACKAGE: Final = "overrides"
 
 # Read-ahead, and rows a batch: a row's text can have 256 KiB. LanceDB reads both from the environment only, which is set here
 # and not in the thread that imports it: C code of other threads reads the environment unlocked.
@@ -28,15 +26,10 @@ class _StubClass(SimpleNamespace):
     """Stands in for every class of an omitted module: instances store their arguments without validation."""
 
 
-def _stub_override[Method](method: Method) -> Method:
-    """Stands in for the decorator `override`; like that of Python 3.12, it does not check the method."""
-    return method
-
-
 def _stub_getattr(name: str) -> object:
     if name.startswith("__"):  # `inspect` asks for `__file__`
         raise AttributeError(name)
-    return _stub_override if name == "override" else _StubClass
+    return _StubClass
 
 
 class _StubImporter(MetaPathFinder, Loader):
@@ -48,7 +41,7 @@ class _StubImporter(MetaPathFinder, Loader):
         path: object,  # noqa: ARG002 - the name says enough
         target: ModuleType | None = None,  # noqa: ARG002 - likewise
     ) -> ModuleSpec | None:
-        if fullname.partition(".")[0] not in {CATALOG_CLIENT_PACKAGE, OVERRIDE_CHECKS_PACKAGE}:
+        if fullname.partition(".")[0] != CATALOG_CLIENT_PACKAGE:
             return None
         return ModuleSpec(fullname, self, is_package=True)
 
@@ -58,7 +51,7 @@ class _StubImporter(MetaPathFinder, Loader):
 
 @contextmanager
 def stub_unused_modules() -> Iterator[None]:
-    """Omit the catalogue client and the override checks from imports in this context. A LanceDB without them is imported unchanged."""
+    """Omit the catalogue client from imports in this context. A LanceDB without it is imported unchanged."""
     finder = _StubImporter()
     sys.meta_path.insert(0, finder)
     try:
@@ -71,6 +64,7 @@ def import_lance() -> tuple[Any, Any]:
     """Import Lance and Arrow, in the store's thread: it takes half a second."""
     with stub_unused_modules():
         import lance  # noqa: PLC0415  see above
+        import lance.file  # noqa: PLC0415
         import pyarrow as pa  # noqa: PLC0415
         import pyarrow.compute  # noqa: PLC0415
 
