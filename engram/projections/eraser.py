@@ -20,13 +20,7 @@ from engram.projections.entries import LogEntry, ReadableLog
 from engram.projections.lance.feed import LongTermStore
 from engram.projections.primary.queries import EntryTrace
 from engram.projections.primary.store import PrimaryStore
-from engram.projections.state_machine.erasures import (
-    ERASED_PAYLOAD,
-    MESSAGE_ERASING_KINDS,
-    Erasure,
-    ErasureKind,
-    fact_trace_subject,
-)
+from engram.projections.state_machine.erasures import ERASED_PAYLOAD, MESSAGE_ERASING_KINDS, Erasure, ErasureKind
 from engram.projections.state_machine.redaction import redact_payload
 from engram.session_ids import is_client_session
 
@@ -232,9 +226,7 @@ class Eraser:
         async with asyncio.TaskGroup() as tasks:  # together, so that one sweep of the disk can serve them all
             for erasure in erasures:
                 message_id = erasure.subject if erasure.kind is ErasureKind.MESSAGE else None
-                record = erasure.subject if erasure.kind is ErasureKind.RECORD else None
-                if erasure.kind is ErasureKind.FACT:
-                    record = fact_trace_subject(erasure.subject)  # no document has such a name
+                record = erasure.subject if erasure.kind in {ErasureKind.RECORD, ErasureKind.FACT} else None
                 tasks.create_task(
                     long_term.forget(erasure.session_id, erasure.tenant, message_id, erasure.log_index, record)
                 )

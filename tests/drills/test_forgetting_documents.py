@@ -1,4 +1,4 @@
-"""Deleted documents remain in no file of the node, including those of LanceDB, to which they had been copied."""
+"""Deleted documents remain in no file of the node."""
 
 import random
 from collections.abc import Iterator, Sequence
@@ -20,7 +20,6 @@ MARKERS = {name: f"{random.Random(name).getrandbits(128):032x}" for name in ("de
 
 
 def put(namespace: str, key: str, marker: str) -> Event:
-    """Return the event for a document that is old enough to be copied to LanceDB."""
     return RecordPut(session_id=namespace_session_id([namespace]), at_ms=AT_MS, key=key, value=f'{{"is":"{marker}"}}')
 
 
@@ -37,7 +36,7 @@ def exported(entries: Sequence[Sequence[Event]]) -> bytes:
 
 @pytest.fixture
 def node(tmp_path: Path, free_port: int) -> Iterator[Node]:
-    """Return a node whose documents are all in LanceDB."""
+    """Return a node with the documents of MARKERS."""
     owned = SessionCreated(session_id=namespace_session_id(["owned"]), at_ms=AT_MS, user_id="ann")
     export = tmp_path / "documents.jsonl"
     export.write_bytes(
@@ -53,10 +52,7 @@ def node(tmp_path: Path, free_port: int) -> Iterator[Node]:
     )
     assert main(["import", str(export), "--data-dir", str(tmp_path / "data")]) == 0
     with ServerProcess(tmp_path, free_port) as server:
-        running_node = Node(server, tmp_path / "data")
-        for name in ("deleted", "owned", "kept"):
-            running_node.wait_for_long_term(MARKERS[name], is_present=True)
-        yield running_node
+        yield Node(server, tmp_path / "data")
 
 
 @pytest.mark.parametrize("is_killed", [False, True])
@@ -68,22 +64,20 @@ def test_a_deleted_document_is_in_no_file(node: Node, *, is_killed: bool) -> Non
     if is_killed:
         node.server.kill()
         node.server.start()
-    node.wait_for_long_term(MARKERS["deleted"], is_present=False)
 
-    assert before >= {"raft", "lancedb"}
-    assert right_after <= {"lancedb"}
+    assert "raft" in before
+    assert right_after == set()
     assert node.request("GET", "/documents/notes/kept")["value"] == {"is": MARKERS["kept"]}
     assert node.server.stop() == 0
     assert node.find_marker_locations(MARKERS["deleted"]) | node.find_marker_locations(MARKERS["replaced"]) == set()
-    assert node.find_marker_locations(MARKERS["kept"]) >= {"raft", "projections.db", "lancedb"}
+    assert node.find_marker_locations(MARKERS["kept"]) >= {"raft", "projections.db"}
 
 
 def test_documents_of_a_forgotten_user_are_in_no_file(node: Node) -> None:
-    assert "lancedb" in node.find_marker_locations(MARKERS["owned"])
+    assert "raft" in node.find_marker_locations(MARKERS["owned"])
 
     node.request("DELETE", "/users/ann")
-    node.wait_for_long_term(MARKERS["owned"], is_present=False)
 
     assert node.server.stop() == 0
     assert node.find_marker_locations(MARKERS["owned"]) == set()
-    assert node.find_marker_locations(MARKERS["kept"]) >= {"raft", "projections.db", "lancedb"}
+    assert node.find_marker_locations(MARKERS["kept"]) >= {"raft", "projections.db"}

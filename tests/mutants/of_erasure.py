@@ -15,8 +15,8 @@ MUTANTS = (
         (_STOP,),
     ),
     Mutant(
-        "erasure-rebuild-loses-document",
-        "LanceDB keeps a deleted document after a rebuild",
+        "erasure-rebuild-loses-statement",
+        "LanceDB keeps a deleted statement after a rebuild",
         "engram/projections/state_machine/records.py",
         "not is_files_session(event.session_id)",
         "False",
@@ -31,12 +31,20 @@ MUTANTS = (
         (_STOP,),
     ),
     Mutant(
-        "erasure-keeps-old-document",
+        "erasure-keeps-old-statement",
         "LanceDB keeps an expired version",
         "engram/projections/primary/old_versions.py",
         "not is_files_session(each.session_id)",
         "False",
         (_STOP,),
+    ),
+    Mutant(
+        "erasure-keeps-documents-table",
+        "the table of documents that a released version wrote keeps deleted ones",
+        "engram/projections/lance/feed.py",
+        "await self._store.drop_obsolete_table()",
+        "pass",
+        ("tests/projections/lance/test_table_name.py",),
     ),
     Mutant(
         "erasure-keeps-tenant",

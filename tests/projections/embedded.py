@@ -4,13 +4,17 @@ import asyncio
 from collections.abc import Callable, Sequence
 from pathlib import Path
 
+import lance
 import numpy as np
+import pyarrow as pa
 
 from engram.disk.batches import Batch
-from engram.projections.lance.rows import SearchScope
+from engram.events import record_name
+from engram.projections.lance.rows import UNCOMPRESSED, SearchScope
 from engram.projections.lance.store import LanceStore
 from engram.projections.primary.rows import EmbeddedRow
 from engram.projections.primary.store import PrimaryStore
+from engram.session_ids import namespace_session_id
 from tests.projections.index_files import dictionary_has_word
 
 MODEL = "model-a"
@@ -90,6 +94,29 @@ class Rows(PrimaryStore):
 def store_at(folder: Path, *, model: str = MODEL, dimension: int = DIMENSION) -> LanceStore:
     """Return a store that is not open yet."""
     return LanceStore(str(folder), model=model, dimension=dimension)
+
+
+def write_documents_table(location: Path, text: str, store_id: str | None = None) -> None:
+    """Write the table `documents` with one document, as 0.8.0 did. In a shared location its name ends with the `store_id`."""
+    values = {
+        "tenant": pa.array(["default"]),
+        "namespace": pa.array([["ann"]]),
+        "key": pa.array(["k"]),
+        "value": pa.array([f'{{"text":"{text}"}}']),
+        "text": pa.array([text]),
+        "vector": pa.array([as_query(1)], pa.list_(pa.float32(), DIMENSION)),
+        "version": pa.array([1]),
+        "updated_at": pa.array([AT_MS], pa.timestamp("ms", "UTC")),
+        "session_id": pa.array([namespace_session_id(["ann"])]),
+        "record": pa.array([record_name("", "k")]),
+        "message_id": pa.array([None], pa.string()),
+        "cursor": pa.array([1]),
+    }
+    fields = [pa.field(name, column.type, metadata=UNCOMPRESSED) for name, column in values.items()]
+    schema = pa.schema(fields, {"engram.format": "1", "engram.model": MODEL, "engram.dimension": str(DIMENSION)})
+    table = location / ("documents.lance" if store_id is None else f"documents_{store_id}.lance")
+    lance.write_dataset(pa.table(values, schema), table, data_storage_version="2.1")
+    assert files_with(table, text)
 
 
 def files_with(folder: Path, marker: str) -> list[Path]:

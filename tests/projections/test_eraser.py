@@ -19,9 +19,17 @@ from engram.events import (
     Event,
     MessageDeleted,
     RecallVectorsAdded,
+    RecordDeleted,
+    RecordPut,
     SessionCreated,
+    SessionDeleted,
+    SessionExpired,
+    UserForgotten,
     WorkAbandoned,
     decode,
+    owner_hash,
+    record_name,
+    user_digest,
 )
 from engram.projections.eraser import ENTRIES_MAX, Eraser
 from engram.projections.lance.feed import LanceFeed
@@ -29,6 +37,8 @@ from engram.projections.maintenance.integrity_check import check_file
 from engram.projections.primary import erase_messages
 from engram.projections.primary.store import PrimaryStore
 from engram.projections.state_machine.erasures import ERASED_PAYLOAD
+from engram.session_ids import namespace_session_id
+from tests.projections.embedded import files_with
 from tests.projections.histories import (
     History,
     MemoryLog,
@@ -45,6 +55,8 @@ from tests.projections.histories import (
     unpinned,
     vector,
 )
+
+NAMESPACE = namespace_session_id(["users", "ann"])
 
 
 @pytest.fixture
@@ -585,3 +597,37 @@ async def test_work_for_a_forgotten_session_leaves_no_id_on_disk(store: PrimaryS
     assert remaining_events(log) == [[]]
     for path in (store.path, get_wal_path(store.path)):
         assert b"ottoline" not in await asyncio.to_thread(path.read_bytes)
+
+
+@pytest.mark.parametrize(
+    "deletion",
+    [
+        RecordDeleted(session_id=NAMESPACE, at_ms=9, name=record_name("", "k")),
+        MessageDeleted(session_id=NAMESPACE, at_ms=9, message_id="m1"),
+        SessionDeleted(session_id=NAMESPACE, at_ms=9),
+        SessionExpired(session_id=NAMESPACE, at_ms=9, last_index=4),
+        UserForgotten(
+            session_id="", at_ms=9, user_hash=owner_hash("default", "ann"), user_digest=user_digest("default", "ann")
+        ),
+    ],
+    ids=lambda event: type(event).__name__,
+)
+async def test_no_version_of_a_deleted_document_stays(store: PrimaryStore, tmp_path: Path, deletion: Event) -> None:
+    put = partial(RecordPut, session_id=NAMESPACE, at_ms=1, key="k")
+    if isinstance(deletion, MessageDeleted):
+        put = partial(put, message_id="m1", source_index=2)
+    history = [
+        SessionCreated(session_id=NAMESPACE, at_ms=1, user_id="ann"),
+        appended("m1", session_id=NAMESPACE),
+        put(value='{"is":"SECRET"}'),
+        put(value='{"is":"still SECRET"}'),
+        RecordPut(session_id=namespace_session_id(["others"]), at_ms=1, key="k", value='{"is":"KEPT"}'),
+        deletion,
+    ]
+
+    log = await erased(store, history)
+
+    payloads = b"".join(entry.data for entry in log.committed)
+    assert (b"SECRET" in payloads, files_with(tmp_path, "SECRET")) == (False, [])
+    assert b"KEPT" in payloads
+    assert files_with(tmp_path, "KEPT")

@@ -12,7 +12,7 @@ import pytest
 
 from engram.disk import batches
 from engram.disk.files import CAN_REPLACE_OPEN_FILES
-from engram.events import Event, RecordDeleted, RecordPut, record_name
+from engram.events import Event, RecordPut
 from engram.import_export.user_export import UserFilteredLog
 from engram.projections.entries import read_in_batches
 from engram.projections.lance import feed as lance_feed
@@ -28,11 +28,10 @@ from engram.projections.primary.rows import EmbeddingSpace, SessionName
 from engram.projections.primary.store import PrimaryStore
 from engram.projections.redis import backfill
 from engram.projections.redis.queries import TEXT_CHARACTERS_MAX, read_session_window
-from engram.recall.documents.lance_fields import build_search_fields
 from engram.recall.lines.lance_rows import LINE_EMBEDDER
+from engram.session_ids import namespace_session_id
 from engram.util.clock import SystemClock
 from tests.deadlines import DEADLINE_S
-from tests.projections.document_scene import ANN, HOUR_S, DocumentHarness
 from tests.projections.embedded import LOG_END, NEVER, store_at
 from tests.projections.histories import (
     History,
@@ -128,7 +127,7 @@ async def test_a_comparison_holds_few_texts(tmp_path: Path, stored_entries: int,
 def random_entry(rng: random.Random, number: int) -> list[Event]:
     text = "x" * rng.choice([1, 30, 300])
     messages = [appended(f"m{number}-{n}", text) for n in range(rng.randint(1, 3))]
-    document = RecordPut(session_id=ANN, at_ms=1, key=f"k{number}", value=f'{{"a":"{text}"}}')
+    document = RecordPut(session_id=namespace_session_id(["ann"]), at_ms=1, key=f"k{number}", value=f'{{"a":"{text}"}}')
     return rng.choice([messages, [*messages, embedded(f"m{number}-0")], [pinned(f"f{number}", text)], [document]])
 
 
@@ -241,12 +240,10 @@ async def lance(tmp_path: Path) -> AsyncIterator[LanceStore]:
     await store.stop()
 
 
-async def find_lance_differences(folder: Path, store: PrimaryStore, dimension: int = 4) -> list[str]:
+async def find_lance_differences(folder: Path, store: PrimaryStore) -> list[str]:
     job = MaintenanceJob("verify", 1)
     verifier = StoreVerifier(job, MemoryLog().read, store, clock=SystemClock(), sleep=do_nothing)
-    await verifier.compare_lancedb(
-        store_at(folder / "lancedb", dimension=dimension), build_search_fields, LINE_EMBEDDER
-    )
+    await verifier.compare_lancedb(store_at(folder / "lancedb", dimension=4), LINE_EMBEDDER)
     assert job.notes == []
     return list(map(str, job.findings))
 
@@ -316,26 +313,6 @@ async def test_a_line_behind_long_ones_may_wait_for_its_new_version(tmp_path: Pa
         await apply(store, entries[6:])
 
         assert (copied, await find_lance_differences(tmp_path, store)) == (6, [])
-
-
-@pytest.mark.slow
-async def test_long_documents_are_copied_without_a_pause_and_compared_to_the_end(tmp_path: Path) -> None:
-    async with store_of(tmp_path / "a", []) as store:
-        harness = DocumentHarness(tmp_path, store)
-        await harness.open()
-        for number in range(5):
-            await harness.put(f"k{number}", {"text": long_text(number)})
-        written = [await harness.after(HOUR_S)]
-        while harness.feed.is_behind:
-            written.append(await harness.feed.write_due_batch())
-        await harness.happen(RecordDeleted(session_id=ANN, at_ms=1, name=record_name("", "k4")))
-        findings = await find_lance_differences(tmp_path, store, harness.lance.space.dimension)
-        await harness.lance.stop()
-
-    assert written == [2, 2, 1]
-    assert findings == [
-        "lancedb: documents: namespace users.ann, document k4, entry 5: is there, but the read models do not have it"
-    ]
 
 
 @needs_redis

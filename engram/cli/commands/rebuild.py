@@ -12,7 +12,6 @@ from engram.errors import ConfigError, StorageError
 from engram.log.disk.sqlite import SqliteLog
 from engram.node.embedder_setup import stored_vector_space
 from engram.node.storage import open_configured_redis
-from engram.projections.lance import document_feed
 from engram.projections.lance import feed as lance_feed
 from engram.projections.lance.line_feed import LineFeed
 from engram.projections.lance.store import LanceError
@@ -21,7 +20,6 @@ from engram.projections.primary import db_file
 from engram.projections.primary.store import PrimaryStore
 from engram.projections.redis import backfill as redis_filling
 from engram.projections.redis.client import RedisChangedError, RedisFailedError
-from engram.recall.documents.lance_fields import build_search_fields
 from engram.recall.lines.lance_rows import LINE_EMBEDDER
 from engram.settings.config import Config
 from engram.util.clock import SystemClock
@@ -74,19 +72,12 @@ async def rebuild_lancedb(config: Config, log: SqliteLog, store: PrimaryStore, p
             await lines.clear()
             while written := await lines.write_batch():
                 advance(len(written))
-        with progress.step("writing documents to LanceDB", counts.records) as advance:
-            documents = await document_feed.rebuild(
-                lance, store, advance, clock=SystemClock(), describe=build_search_fields
-            )
     except LanceError as error:
         raise StorageError(f"LanceDB at {config.lance_uri}: {error}") from error
     finally:
         await lance.stop()
         await lines.store.stop()
-    and_documents = f", and {format_count(documents, 'document')}" if documents else ""
-    progress.report(
-        f"LanceDB at {config.lance_uri} holds {format_count(rows, 'vector')} of {space.model}{and_documents}"
-    )
+    progress.report(f"LanceDB at {config.lance_uri} holds {format_count(rows, 'vector')} of {space.model}")
 
 
 async def rebuild_redis(config: Config, log: SqliteLog, store: PrimaryStore, progress: ProgressReporter) -> None:

@@ -28,7 +28,6 @@ from engram.projections.maintenance.replay import replay_up_to
 from engram.projections.maintenance.scratch_folders import VERIFY_PREFIX, scratch_folder
 from engram.projections.maintenance.verify import StoreVerifier
 from engram.projections.primary.store import PrimaryStore
-from engram.recall.documents.lance_fields import build_search_fields
 from engram.recall.lines.lance_rows import LINE_EMBEDDER
 from engram.settings.config import Config
 from engram.util.clock import SystemClock
@@ -121,7 +120,7 @@ async def _verify_lancedb_and_redis(
         config.lance_uri, config.data_dir, log.state.store_id, await stored_vector_space(config, stored)
     )
     try:
-        await verification.compare_lancedb(lance, build_search_fields, LINE_EMBEDDER)
+        await verification.compare_lancedb(lance, LINE_EMBEDDER)
     except LanceError as error:
         description = f"{config.lance_uri} cannot be read: {error}"
         job.findings.append(StoreDifference("lancedb", "memories", None, "", 0, description))

@@ -103,10 +103,10 @@ class Database(NamedTuple):
         return LanceTable(self, name, dataset)
 
     def drop_table(self, name: str) -> None:
-        """Delete a table, if it exists. On a local disk it may be damaged, or what a crash left of one."""
+        """Delete a table, if it exists. It may be damaged, or what a crash left of one."""
         uri = self._table_uri(name)
         if (path := parse_local_path(uri)) is None:
-            self.lance.LanceDataset.drop(uri, ignore_not_found=True)
+            self._drop_remote_table(uri)
             return
         if path.exists():
             disk.remove_folder(path)
@@ -119,6 +119,14 @@ class Database(NamedTuple):
         emptied_indexes = [folder for folder in path.glob("_indices/*/") if not any(folder.iterdir())]
         for folder in (*emptied_indexes, *path.glob("*/"), path, path.parent):
             disk.sync(folder)
+
+    def _drop_remote_table(self, uri: str) -> None:
+        try:
+            self.lance.LanceDataset.drop(uri, ignore_not_found=True)
+        except ValueError:  # Lance refuses a table without a manifest, as an interrupted drop leaves it
+            files = self.lance.file.LanceFileSession(uri)
+            for path in files.list():
+                files.delete_file(path)
 
     def _table_uri(self, name: str) -> str:
         place, mark, options = self.uri.partition("?") if "://" in self.uri else (self.uri, "", "")
@@ -174,26 +182,26 @@ class LanceTable:
             self._indexed_ids = frozenset(each for segment in self._list_segments() for each in segment.fragment_ids)
         return [fragment for fragment in self.list_fragments() if fragment.fragment_id not in self._indexed_ids]
 
-    def read_range(self, index_column: str, after: int, up_to: int) -> tuple[Any, int]:
+    def read_range(self, after: int, up_to: int) -> tuple[Any, int]:
         """Return the whole rows with a log index in (after, end] as an Arrow table, and `end`.
 
         That is `up_to`, unless the rows up to there fill several batches, as those of a deleted user can until they are erased.
         """
         parts, size_bytes, end = [], 0, up_to
-        for batch in self._scan(None, filter=f"{index_column} > {after} AND {index_column} <= {up_to}").to_batches():
+        for batch in self._scan(None, filter=f"log_index > {after} AND log_index <= {up_to}").to_batches():
             parts.append(batch)
             size_bytes += batch.nbytes
             # Fragments are not in log order, so the scan goes on after the range was halved.
-            while batches.is_full(size_bytes // RANGE_BATCHES) and (middle := _find_middle(parts, index_column)):
+            while batches.is_full(size_bytes // RANGE_BATCHES) and (middle := _find_middle(parts)):
                 end = min(end, middle)
-                parts = self._drop_later_rows(parts, index_column, end)
+                parts = self._drop_later_rows(parts, end)
                 size_bytes = sum(part.nbytes for part in parts)
         if end < up_to:
-            parts = self._drop_later_rows(parts, index_column, end)
+            parts = self._drop_later_rows(parts, end)
         return self.database.arrow.Table.from_batches(parts, self.schema), end
 
-    def _drop_later_rows(self, parts: Sequence[Any], index_column: str, end: int) -> list[Any]:
-        return [part.filter(self.database.arrow.compute.less_equal(part[index_column], end)) for part in parts]
+    def _drop_later_rows(self, parts: Sequence[Any], end: int) -> list[Any]:
+        return [part.filter(self.database.arrow.compute.less_equal(part["log_index"], end)) for part in parts]
 
     def select(self, columns: Sequence[str], where: str | None, fragment_ids: Collection[int] | None = None) -> Any:
         """Return some short columns and `_rowid` as an Arrow table; `fragment_ids` limits it to these fragments."""
@@ -205,13 +213,13 @@ class LanceTable:
         """Return the ids of the rows that match a filter. They are valid until the table is changed."""
         return self.select((), where, fragment_ids)["_rowid"].to_pylist()  # type: ignore[no-any-return]
 
-    def find_sessions(self, index_column: str, where: str) -> dict[str, int]:
+    def find_sessions(self, where: str) -> dict[str, int]:
         """Return the session ids of the rows that match a filter, each with its lowest log index."""
         lowest: dict[str, int] = {}
         for batch in self._scan(
-            None, columns=["session_id", index_column], filter=where, batch_size=SCAN_ROWS
+            None, columns=["session_id", "log_index"], filter=where, batch_size=SCAN_ROWS
         ).to_batches():
-            for session_id, index in zip(batch["session_id"].to_pylist(), batch[index_column].to_pylist(), strict=True):
+            for session_id, index in zip(batch["session_id"].to_pylist(), batch["log_index"].to_pylist(), strict=True):
                 lowest[session_id] = min(index, lowest.get(session_id, index))
         return lowest
 
@@ -253,7 +261,7 @@ class LanceTable:
         self._indexed_ids = None
         self._commit(self.database.lance.LanceOperation.CreateIndex(list(segments), []))
 
-    def drop_indexes(self, *, keep: Collection[str] = ()) -> None:
+    def drop_indexes(self, *, keep: Collection[str]) -> None:
         """Drop all indexes but those named. Their files stay until `sweep` or `drop_old_versions`."""
         if segments := [segment for segment in self._list_segments() if segment.name not in keep]:
             self._is_swept = False
@@ -344,9 +352,9 @@ def fragment_ids_of(row_ids: Collection[int]) -> set[int]:
     return {row_id >> FRAGMENT_BITS for row_id in row_ids}
 
 
-def _find_middle(parts: Sequence[Any], index_column: str) -> int | None:
+def _find_middle(parts: Sequence[Any]) -> int | None:
     """Return the log index that ends the first half of the entries in some batches of Arrow; None if they have only one entry."""
-    indexes = np.unique(np.concatenate([part[index_column].to_numpy() for part in parts]))
+    indexes = np.unique(np.concatenate([part["log_index"].to_numpy() for part in parts]))
     return int(indexes[len(indexes) // 2 - 1]) if len(indexes) > 1 else None
 
 

@@ -6,7 +6,7 @@ from typing import Final
 
 from engram.disk import files as disk
 from engram.errors import StorageError
-from engram.projections.lance import document_rows, rows
+from engram.projections.lance import rows
 from engram.projections.lance.table import parse_local_path
 from engram.projections.lance.table_name import table_suffix
 
@@ -45,7 +45,7 @@ class TableFiles:
     def _list_folders(self) -> list[Path]:
         assert self._root is not None, "the caller has checked it"
         suffix = table_suffix(self._uri, self._data_dir, self._store_id)
-        return [self._root / f"{name}{suffix}.lance" for name in (rows.TABLE, rows.LINES_TABLE, document_rows.TABLE)]
+        return [self._root / f"{name}{suffix}.lance" for name in (rows.TABLE, rows.LINES_TABLE, rows.OBSOLETE_TABLE)]
 
 
 def remove_temporary_folders(data_dir: Path) -> None:

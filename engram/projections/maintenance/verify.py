@@ -10,12 +10,10 @@ from functools import partial
 from typing import Final
 
 from engram.projections.entries import LogEntry, ReadEntries
-from engram.projections.lance.document_rows import SearchDataBuilder
-from engram.projections.lance.documents import DocumentTable
 from engram.projections.lance.line_feed import LineEmbedder, LineFeed
 from engram.projections.lance.rows import LINES_TABLE
 from engram.projections.lance.store import LanceError, LanceStore
-from engram.projections.maintenance import document_comparison, lance_comparison, redis_comparison
+from engram.projections.maintenance import lance_comparison, redis_comparison
 from engram.projections.maintenance.comparison import StoreDifference, compare_stores
 from engram.projections.maintenance.integrity_check import UncheckedTable, check_live_store, table_names
 from engram.projections.maintenance.job import MaintenanceJob
@@ -104,22 +102,17 @@ class StoreVerifier:
                     advance(step)
                 await self._sleep(0)
 
-    async def compare_lancedb(
-        self, lance: LanceStore, describe: SearchDataBuilder, line_embedder: LineEmbedder
-    ) -> None:
+    async def compare_lancedb(self, lance: LanceStore, line_embedder: LineEmbedder) -> None:
         """Compare LanceDB with the read models, as far as it was fed; `lance` is closed afterwards.
-
-        `describe` returns the search data of documents.
 
         Raises:
             LanceError: LanceDB failed.
         """
-        documents, lines = DocumentTable(lance, describe), LineFeed(lance, self._stored, line_embedder)
+        lines = LineFeed(lance, self._stored, line_embedder)
 
         async def wait() -> None:
             await self._sleep(FEED_WAIT_S)
             await lance.open_existing()
-            await documents.open_existing()
             await lines.store.open_existing()
 
         try:
@@ -131,11 +124,6 @@ class StoreVerifier:
             if await lines.store.open_existing() is None and (count := await lines.store.count()):
                 compare_lines = partial(lance_comparison.compare_range, lines.store, lines.read_rows, table=LINES_TABLE)
                 await self._compare_table("the facts, statements and notes in LanceDB", count, compare_lines, wait)
-            if (skip_reason := await documents.open_existing()) is not None:
-                self._job.add_note(f"the documents in LanceDB are not compared: their table {skip_reason}")
-            elif documents.exists:
-                compare_documents = partial(document_comparison.compare_range, documents, self._stored)
-                await self._compare_table("the documents in LanceDB", await documents.count(), compare_documents, wait)
         finally:
             await lance.stop()
             await lines.store.stop()
@@ -191,12 +179,9 @@ async def verify_running_node(
     *,
     clock: Clock,
     sleep: Callable[[float], Awaitable[None]],
-    describe: SearchDataBuilder,
     line_embedder: LineEmbedder,
 ) -> None:
     """Compare the read models of a running node with its log and, where nothing differs, `lance` with them.
-
-    `describe` returns the search data of documents.
 
     Raises:
         CorruptionError: The file of the read models cannot be read, or an entry of the log.
@@ -214,6 +199,6 @@ async def verify_running_node(
     if job.findings:
         return
     try:
-        await verifier.compare_lancedb(lance, describe, line_embedder)
+        await verifier.compare_lancedb(lance, line_embedder)
     except LanceError as error:
         job.add_note(f"LanceDB is not compared, it failed: {error}")

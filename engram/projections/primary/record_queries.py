@@ -5,12 +5,10 @@ from typing import Any, Final
 
 import msgspec
 
-from engram.disk.batches import Batch
 from engram.disk.bulk import select_by_keys
 from engram.disk.database import Connection
-from engram.projections.primary.embeddings import fetch_whole_entries
 from engram.projections.primary.queries import NO_LIMIT, snapshot
-from engram.projections.primary.rows import DocumentRow, ExpiredRecord, RecordChanges, RecordPosition, RecordRow
+from engram.projections.primary.rows import ExpiredRecord, RecordChanges, RecordPosition, RecordRow
 from engram.projections.primary.tables import decode_message_ids
 from engram.projections.state_machine.state import PRESENT, first_slot, slot_log_index
 
@@ -28,12 +26,6 @@ WITH wanted (slot) AS (VALUES (?))
 SELECT session_key, slot, name, collection, key, value, paths, message_id, expires_at_ms, at_ms, created_at_ms,
   changed_slot, changed_at_ms, other_message_ids
 FROM wanted CROSS JOIN records USING (slot) WHERE session_key > 0
-"""
-_DOCUMENTS: Final = """
-SELECT slot, tenant, session_id, r.session_key, slot, name, collection, key, value, paths, message_id, expires_at_ms, at_ms,
-  r.created_at_ms, changed_slot, changed_at_ms, other_message_ids
-FROM records r CROSS JOIN sessions s USING (session_key)
-WHERE r.session_key > 0 AND collection = '' AND slot >= ? AND slot < ? ORDER BY slot
 """
 _LATEST: Final = """
 SELECT changed_slot, slot, session_key, name FROM records
@@ -131,13 +123,6 @@ def records_at_positions(connection: Connection, positions: Sequence[RecordPosit
     by_slot = {row.slot: row for row in records_by_slot(connection, [position.slot for position in positions])}
     rows = (by_slot.get(each.slot) or record(connection, PRESENT, each.session_key, each.name) for each in positions)
     return [row for row in rows if row is not None]
-
-
-def documents_changed_after(connection: Connection, cursor: int, limit: int) -> Batch[DocumentRow]:
-    """Return the documents of all namespaces that changed after the log index `cursor`, in log order; an entry is never cut."""
-    rows = fetch_whole_entries(connection, _DOCUMENTS, cursor, limit)
-    documents = (DocumentRow(tenant, session_id, _parse_record_row(row)) for _, tenant, session_id, *row in rows)
-    return Batch(documents, is_full=rows.is_full)
 
 
 def expired_records(connection: Connection, now_ms: int, limit: int) -> list[ExpiredRecord]:

@@ -8,9 +8,8 @@ from engram.inference.builtin_embedder import DIMENSION, MODEL
 from engram.projections.lance.rows import SearchScope
 from engram.projections.lance.store import LanceStore
 from tests.cli.conftest import Run
-from tests.cli.data_folder import DataFolder, conversation, deletion, document
-from tests.projections.document_scene import read_document_rows
-from tests.projections.embedded import LOG_END
+from tests.cli.data_folder import DataFolder, conversation, deletion
+from tests.projections.embedded import LOG_END, files_with, write_documents_table
 from tests.projections.redis_scene import needs_redis
 from tests.redis_server import RedisServer
 
@@ -50,14 +49,14 @@ def test_rebuild_restores_lancedb_from_the_projections(folder: DataFolder, run: 
     assert asyncio.run(stored_ids(folder.lance_path)) == [f"m{number}" for number in range(5)]
 
 
-def test_rebuild_restores_documents_in_lancedb(folder: DataFolder, run: Run) -> None:
-    asyncio.run(folder.write([document("home", '{"city":"Porto"}'), document("pet", '{"cat":"Tom"}')]))
+def test_rebuild_drops_the_table_of_documents(folder: DataFolder, run: Run) -> None:
+    asyncio.run(folder.write(conversation()))
+    write_documents_table(folder.lance_path, "SECRET")
 
     result = run("rebuild", "lancedb")
 
     assert result.code == 0
-    assert "and 2 documents" in result.err
-    assert [row["key"] for row in read_document_rows(folder.path) or ()] == ["home", "pet"]
+    assert files_with(folder.lance_path, "SECRET") == []
 
 
 def test_lancedb_is_rebuilt_from_projections_that_were_behind(folder: DataFolder, run: Run) -> None:

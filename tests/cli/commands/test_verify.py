@@ -1,7 +1,6 @@
 import asyncio
 import shutil
 
-import lancedb
 import pytest
 
 from engram.inference.builtin_embedder import DIMENSION, MODEL
@@ -10,7 +9,7 @@ from engram.projections.lance.rows import LanceErasure
 from engram.projections.lance.store import LanceStore
 from engram.projections.primary.store import PrimaryStore
 from tests.cli.conftest import Run
-from tests.cli.data_folder import DataFolder, conversation, deletion, document, message
+from tests.cli.data_folder import DataFolder, conversation, deletion, message
 from tests.projections.damage import drop_row_from_index
 from tests.projections.embedded import LOG_END
 
@@ -162,20 +161,6 @@ def test_the_first_row_that_lancedb_lacks_is_named(folder: DataFolder, run: Run)
 
     assert result.code == 1
     assert "lancedb: memories: session s1, message m1, chunk 0, entry 3: is missing" in result.err
-    assert "run `engram rebuild lancedb`" in result.err
-
-
-@pytest.mark.slow
-def test_a_document_that_lancedb_lost_is_a_problem(folder: DataFolder, run: Run) -> None:
-    asyncio.run(folder.write([document("home", '{"city":"Porto"}'), document("pet", '{"cat":"Tom"}')]))
-    run("rebuild", "lancedb")
-    before = run("verify")
-    lancedb.connect(str(folder.lance_path)).open_table("documents").delete("key = 'home'")
-
-    result = run("verify")
-
-    assert (before.code, result.code) == (0, 1)
-    assert "lancedb: documents: namespace users.ann, document home, entry 2: is missing" in result.err
     assert "run `engram rebuild lancedb`" in result.err
 
 

@@ -30,7 +30,6 @@ from engram.projections.primary.store import PrimaryStore
 from engram.projections.redis.client import RedisStore
 from engram.projections.redis.layout import KeySpace
 from engram.projections.redis.projection import RedisProjection
-from engram.recall.documents.lance_fields import build_search_fields
 from engram.recall.lines.lance_rows import LINE_EMBEDDER
 from engram.util.clock import SystemClock
 from tests.deadlines import DEADLINE_S
@@ -128,7 +127,7 @@ async def running_node(
     clock = SystemClock()
     feed = LanceFeed(
         lance, store, clock=clock, observer=Metrics(version="test"), log_last_index=len(log.committed),
-        options=LanceOptions(period_s=0.01), describe=build_search_fields,
+        options=LanceOptions(period_s=0.01),
     )  # fmt: skip
 
     redis = None if redis_url is None else projection(redis_url, store)
@@ -143,7 +142,7 @@ async def running_node(
     async def compare(job: MaintenanceJob) -> None:
         lance = LanceStore(uri, model=MODEL, dimension=DIMENSION)
         await verify_running_node(
-            job, log.read, store, lance, clock=clock, sleep=rest, describe=build_search_fields, line_embedder=LINE_EMBEDDER
+            job, log.read, store, lance, clock=clock, sleep=rest, line_embedder=LINE_EMBEDDER
         )  # fmt: skip
 
     rewriting = ObservedLock()
