@@ -32,7 +32,6 @@ EMPTY = node(2)
             "has_memories",
             "that of node 3 has the longest log, up to entry 9",
         ),
-        (node(1), [EMPTY, node(3, settled_index=9)], "has_memories", "node 3 has memories"),  # an older version
         (node(1), [node(3, cluster_id=FORMING_CLUSTER_ID)], "already_clustered", "is forming a cluster just now"),
         (node(1), [node(3, cluster_id="c")], "already_clustered", "about to join cluster c"),
         (

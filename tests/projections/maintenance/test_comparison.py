@@ -64,7 +64,7 @@ async def test_documents_are_named_by_namespace_and_key() -> None:
 async def test_a_wrong_count_of_documents_is_found() -> None:
     actual, expected = [document("{}"), document("{}")], [document("{}"), document("{}", "other")]
 
-    assert "totals: the whole: records_there is 1, the log says 2" in await compare_histories(actual, expected, 9)
+    assert "totals: the whole: records is 1, the log says 2" in await compare_histories(actual, expected, 9)
 
 
 @pytest.mark.parametrize("rows", [1, 2, 1000])

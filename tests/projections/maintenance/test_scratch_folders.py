@@ -64,7 +64,7 @@ def test_only_abandoned_scratch_folders_are_removed(tmp_path: Path) -> None:
 
 
 async def test_new_scratch_folder_removes_abandoned_ones(tmp_path: Path) -> None:
-    left = tmp_path / ".check-of-an-earlier-version"
+    left = tmp_path / ".verify-without-a-lock"
     left.mkdir()
 
     async with scratch_folder(tmp_path, VERIFY_PREFIX):
