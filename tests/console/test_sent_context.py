@@ -168,7 +168,7 @@ def test_the_settings_of_a_trace_are_in_words(page: Page, node: ServerProcess, u
     settings = open_screen(page, answer(node, user)).locator("summary", has_text="Settings")
 
     expect(settings).to_contain_text("1 match at most")
-    expect(settings).to_contain_text("no reranker, only sessions with the same agent")
+    expect(settings).to_contain_text("no reranker, a prompt for openai, only sessions with the same agent")
     expect(settings).not_to_contain_text("_")
 
 
