@@ -54,19 +54,12 @@ export class BodyStream {
 
 /** Aborts a request when its caller aborts, or when the idle timeout expires. */
 class RequestWatchdog {
+  readonly signal: AbortSignal;
   hasTimedOut = false;
   #controller = new AbortController();
-  #callerSignal: AbortSignal | undefined;
-  #onCallerAbort = () => this.#controller.abort(this.#callerSignal!.reason);
 
   constructor(callerSignal: AbortSignal | undefined) {
-    this.#callerSignal = callerSignal;
-    // Not AbortSignal.any, which Node has only since 20.3.
-    callerSignal?.addEventListener("abort", this.#onCallerAbort);
-  }
-
-  get signal(): AbortSignal {
-    return this.#controller.signal;
+    this.signal = callerSignal ? AbortSignal.any([callerSignal, this.#controller.signal]) : this.#controller.signal;
   }
 
   /** Await `promise`, and abort the request if that takes too long. */
@@ -82,13 +75,7 @@ class RequestWatchdog {
     }
   }
 
-  /** Leave no listener on the caller's signal, which may outlive many requests. */
-  release(): void {
-    this.#callerSignal?.removeEventListener("abort", this.#onCallerAbort);
-  }
-
   abort(): void {
-    this.release();
     this.#controller.abort();
   }
 }
@@ -98,11 +85,10 @@ export async function send(fetcher: typeof fetch, request: NodeRequest): Promise
   const { url, signal, idleTimeoutMs, isStream } = request;
   signal?.throwIfAborted();
   const watchdog = new RequestWatchdog(signal);
-  let stream: BodyStream | undefined;
   try {
     const init = { ...request.init, ...getNoCacheInit(), redirect: "manual", signal: watchdog.signal } as const;
     const response = await watchdog.withTimeout(idleTimeoutMs, fetcher(url, init));
-    if (isStream && response.ok) return { response, text: "", stream: stream = new BodyStream(response, watchdog) };
+    if (isStream && response.ok) return { response, text: "", stream: new BodyStream(response, watchdog) };
     return { response, text: response.body ? await new BodyStream(response, watchdog).text(idleTimeoutMs) : "" };
   } catch (error) {
     signal?.throwIfAborted();
@@ -113,8 +99,6 @@ export async function send(fetcher: typeof fetch, request: NodeRequest): Promise
       isRefused: false,
       isUntrusted: false,
     };
-  } finally {
-    if (!stream) watchdog.release();
   }
 }
 

@@ -6,10 +6,7 @@ const UUID_PATTERN = /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/;
 
 /** Return a UUID of version 7 (RFC 9562): one that was made a millisecond later is greater. */
 export function newId(): string {
-  const bytes = new Uint8Array(10);
-  // Node 18 has no global `crypto`. The ids must differ, but they are no secrets.
-  if (globalThis.crypto) crypto.getRandomValues(bytes);
-  else bytes.forEach((_, index) => bytes[index] = Math.random() * 256);
+  const bytes = crypto.getRandomValues(new Uint8Array(10));
   bytes[0] = bytes[0]! & 0x0f | 0x70;
   bytes[2] = bytes[2]! & 0x3f | 0x80;
   const digits = [...bytes].map((byte) => byte.toString(16).padStart(2, "0"));

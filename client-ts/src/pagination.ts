@@ -53,9 +53,7 @@ export class Pages<T> implements AsyncIterable<T> {
   /** Return the whole list. */
   async all(...extra: never[]): Promise<T[]> {
     checkNoExtraArguments("all", extra);
-    const items: T[] = [];
-    for await (const item of this) items.push(item);
-    return items;
+    return await Array.fromAsync(this);
   }
 
   async *[Symbol.asyncIterator](): AsyncGenerator<T, void, undefined> {

@@ -7,7 +7,7 @@ import type * as wire from "./wire.ts";
 
 /** What a context has besides the fields of the response. */
 export interface ContextText {
-  /** The whole context as one text for a prompt, in every format; the same as `context` and `String(...)`. */
+  /** The whole context as one text for a prompt; the same as `context` and `String(...)`. */
   readonly text: string;
 }
 

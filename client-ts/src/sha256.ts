@@ -1,4 +1,4 @@
-/** SHA-256 (FIPS 180-4). Web Crypto's is asynchronous, and missing in Node.js 18 and on pages that are served without TLS. */
+/** SHA-256 (FIPS 180-4). Web Crypto's is asynchronous, and missing on pages that are served without TLS. */
 
 const BLOCK_BYTES = 64;
 

@@ -1,4 +1,4 @@
-// What edge workers, Node 18 and callers with an AbortSignal need, which no other client has to do.
+// What edge workers and callers with an AbortSignal need, which no other client has to do.
 import assert from "node:assert/strict";
 import { test } from "node:test";
 

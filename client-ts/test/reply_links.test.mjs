@@ -17,12 +17,12 @@ test("a message that a call returned serves as its id, and an app's own object i
   assert.deepEqual(replies[2].original.reply_to, { id: "mine" });
 });
 
-test("a field with a similar name is still stored, and the warning names the option", async () => {
-  const warnings = [];
-  const session = new Engram({ log: (warning) => warnings.push(warning) }).session(`channel ${Math.random()}`);
+test("a field with a similar name is refused, and the error names the option", async () => {
+  const session = new Engram().session(`channel ${Math.random()}`);
 
-  const { id } = await session.add("Yes.", { replyTo: "q", in_reply_to: "q" });
+  for (const name of ["replyTo", "in_reply_to"]) {
+    await assert.rejects(session.add("Yes.", { [name]: "q" }), /did you mean "reply_to"/);
+  }
 
-  assert.deepEqual((await session.message(id)).original, { role: "user", content: "Yes.", replyTo: "q", in_reply_to: "q" });
-  assert.equal(warnings.filter((warning) => warning.includes('use "reply_to"')).length, 2);
+  assert.deepEqual(await session.latest(1), []);
 });

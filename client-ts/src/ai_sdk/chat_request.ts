@@ -2,15 +2,7 @@
 
 import { InvalidError } from "../errors.ts";
 import { type Addition, splitQuestion } from "../frameworks/additions.ts";
-import {
-  type ChatMessage,
-  extractText,
-  extractWords,
-  findLastIndex,
-  isAnswer,
-  isQuestion,
-  listParts,
-} from "../frameworks/messages.ts";
+import { type ChatMessage, extractText, extractWords, isAnswer, isQuestion, listParts } from "../frameworks/messages.ts";
 import type { MessageHints } from "../frameworks/session_writer.ts";
 
 /** What is needed of a `UIMessage`. */
@@ -71,7 +63,7 @@ export function findUserWords(page: Page, sent: readonly ChatMessage[]): { messa
   }
   // Earlier turns may be a history that the route has loaded.
   const first = Math.min(...found.keys());
-  const start = findLastIndex(sent, (message, position) => position < first && ["assistant", "tool"].includes(message.role));
+  const start = sent.findLastIndex((message, position) => position < first && ["assistant", "tool"].includes(message.role));
   const added = [...sent.keys()].filter((position) => position > start && isQuestion(sent[position]!) && !found.has(position));
   const placed = added.map((position) => placeAddition(messages, position, [...found.keys()]));
   additions.push(...placed.filter((each) => each.before.length).reverse(), ...placed.filter((each) => each.after.length));
@@ -82,7 +74,7 @@ export function findUserWords(page: Page, sent: readonly ChatMessage[]): { messa
 function placeAddition(messages: readonly ChatMessage[], position: number, questions: readonly number[]): Addition {
   const parts = listParts(messages[position]!.content);
   const previous = questions.find((each) => each < position);
-  const next = questions[findLastIndex(questions, (each) => each > position)];
+  const next = questions.findLast((each) => each > position);
   if (previous !== undefined && messages.slice(previous, position).every((each) => ["user", "system"].includes(each.role))) {
     return { question: messages[previous], before: [], after: parts };
   }
@@ -92,12 +84,12 @@ function placeAddition(messages: readonly ChatMessage[], position: number, quest
 /** Return the page's questions by their positions in the route's messages, from the last one back as far as they can be told. */
 function locateQuestions({ questions }: Page, sent: readonly ChatMessage[]): Map<number, Page["questions"][number]> {
   const found = new Map<number, Page["questions"][number]>();
-  const lastQuestion = findLastIndex(sent, isQuestion);
+  const lastQuestion = sent.findLastIndex(isQuestion);
   const hasOnlyThose = sent.filter(isQuestion).length === questions.length;
   let end = lastQuestion + 1;
-  for (const question of [...questions].reverse()) {
+  for (const question of questions.toReversed()) {
     const sameTurn = listQuestionsBefore(sent, end);
-    const turnStart = findLastIndex(sent, (message, position) => position < end && isAnswer(message));
+    const turnStart = sent.findLastIndex((message, position) => position < end && isAnswer(message));
     const previousTurn = found.size ? listQuestionsBefore(sent, turnStart) : [];
     const candidates = [...sameTurn, ...previousTurn];
     const expected = found.size ? previousTurn : sameTurn;

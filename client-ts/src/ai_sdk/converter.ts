@@ -5,14 +5,7 @@
 import { InvalidError } from "../errors.ts";
 import { type Attachment, Attachments, decodePart } from "../frameworks/attachments.ts";
 import { isClaude, type Turn, type TurnPart } from "../frameworks/cache_markers.ts";
-import {
-  buildMatchKey,
-  buildToolCall,
-  type ChatMessage,
-  findLastIndex,
-  isQuestion,
-  parseToolArguments,
-} from "../frameworks/messages.ts";
+import { buildMatchKey, buildToolCall, type ChatMessage, isQuestion, parseToolArguments } from "../frameworks/messages.ts";
 import type { ModelCall, ModelPrompt } from "../frameworks/prompted_chat.ts";
 import { decodeReply, encodeReply, isSignedByClaude, type ReplyPart } from "../frameworks/replies.ts";
 import { encodeResult, readPart } from "./parts.ts";
@@ -96,7 +89,7 @@ export class Converter implements ModelCall {
   }
 
   #decodeTurns(turns: readonly Turn[]): any[] {
-    const lastQuestion = findLastIndex(turns, isQuestion);
+    const lastQuestion = turns.findLastIndex(isQuestion);
     const toolNames = new Map<string, string>();
     const prompt: any[] = [];
     for (const [position, turn] of turns.entries()) {

@@ -29,7 +29,7 @@ export function encodeResult({ toolCallId, output }: any, attachments: Attachmen
 }
 
 /** Return the text of a tool's output that has no parts. */
-export function formatToolOutput(output: any): string {
+function formatToolOutput(output: any): string {
   if (output?.type === "execution-denied") return output.reason ? `denied: ${output.reason}` : "denied";
   const value = output?.value ?? null;
   return typeof value === "string" ? value : JSON.stringify(value);

@@ -1,16 +1,7 @@
 /** Keeps what an app adds for one call apart from the user's words, and puts it into the prompt. Pure. */
 
 import type { Turn } from "./cache_markers.ts";
-import {
-  type ChatMessage,
-  extractText,
-  findLastIndex,
-  hasWords,
-  isAttachment,
-  isQuestion,
-  listParts,
-  type Part,
-} from "./messages.ts";
+import { type ChatMessage, extractText, hasWords, isAttachment, isQuestion, listParts, type Part } from "./messages.ts";
 
 /** What the model gets beside a question, and the session does not. */
 export interface Addition {
@@ -40,14 +31,14 @@ export function splitQuestion(message: ChatMessage, words: string): { question: 
 
 /** Put additions into a prompt's turns. They are in the order of their messages, and `lastQuestion` is the call's. */
 export function insertAdditions(turns: Turn[], additions: readonly Addition[], lastQuestion: ChatMessage | undefined): void {
-  const last = findLastIndex(turns, isQuestion);
+  const last = turns.findLastIndex(isQuestion);
   for (const { question, before, after, isInline } of additions) {
     if (!question) {
       turns.push({ role: "user", content: after });
       continue;
     }
     const isOwn = (turn: Turn, position: number) => position < last && isQuestion(turn) && hasWords(turn, question);
-    const position = question === lastQuestion ? last : findLastIndex(turns, isOwn);
+    const position = question === lastQuestion ? last : turns.findLastIndex(isOwn);
     const turn = turns[position < 0 && !isInline ? last : position];
     if (!turn || (isInline && wrapWords(turn, question, extractText(before), after))) continue;
     turn.content = [...before, ...turn.content, ...after];
@@ -57,7 +48,7 @@ export function insertAdditions(turns: Turn[], additions: readonly Addition[], l
 /** Put a text directly before a question's words, as a template that ends in "Question: " needs. Return whether they were found. */
 function wrapWords(turn: Turn, question: ChatMessage, before: string, after: readonly Part[]): boolean {
   const words = extractText(listParts(question.content).filter((part) => !isAttachment(part)));
-  const part = turn.content[findLastIndex(turn.content, (each) => each.type === "text" && each.text.endsWith(words))];
+  const part = turn.content.findLast((each) => each.type === "text" && each.text.endsWith(words));
   if (!words || part?.type !== "text") return false;
   part.text = part.text.slice(0, -words.length) + before + words + extractText(after);
   return true;

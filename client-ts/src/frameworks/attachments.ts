@@ -23,7 +23,7 @@ export class Attachments<Original> {
   /** Return the content that stores a message's parts. `read` gives a part's text or file. */
   encode(originals: readonly Original[], read: (part: Original) => string | Attachment): string | Part[] {
     const values = originals.map(read);
-    const parts = encodeParts(values, describeWithSize);
+    const parts = encodeParts(values);
     if (values.every((value) => typeof value === "string")) return extractText(parts);
     for (const [position, part] of parts.entries()) {
       if (typeof values[position] !== "string") this.#originals.set(getKey(part), originals[position]!);
@@ -38,7 +38,7 @@ export class Attachments<Original> {
 }
 
 /** Return a part for each text and file. A file that cannot be stored becomes a text with its description. */
-export function encodeParts(values: readonly (string | Attachment)[], describe = describeFile): Part[] {
+function encodeParts(values: readonly (string | Attachment)[]): Part[] {
   let remaining = FILES_LENGTH_MAX;
   return values.map((value): Part => {
     if (typeof value === "string") return { type: "text", text: value };
@@ -47,10 +47,11 @@ export function encodeParts(values: readonly (string | Attachment)[], describe =
     const link = isImage ? file.url : undefined;
     const length = link?.length ?? measureBase64(file.data);
     if (!length || length > remaining) {
-      return { type: "text", text: describe(file) ? `[file not stored: ${describe(file)}]` : "[file not stored]" };
+      const description = describeFile(file);
+      return { type: "text", text: description ? `[file not stored: ${description}]` : "[file not stored]" };
     }
     remaining -= length;
-    const url = link ?? `data:${file.mediaType};base64,${typeof file.data === "string" ? file.data : encodeBase64(file.data!)}`;
+    const url = link ?? `data:${file.mediaType};base64,${typeof file.data === "string" ? file.data : file.data!.toBase64()}`;
     return isImage
       ? { type: "image_url", image_url: { url } }
       : { type: "file", file: { filename: file.filename, file_data: url } };
@@ -76,14 +77,11 @@ function parseFileUrl(url: string): Partial<Attachment> {
   return match ? { mediaType: match[1]!, data: url.slice(match[0].length), url: undefined } : { url };
 }
 
-function describeFile({ url, filename, mediaType }: Attachment): string {
-  return url && !url.startsWith("data:") ? url : filename ?? mediaType;
-}
-
 /** The size tells apart two files of one name, as pasted pictures have. */
-function describeWithSize(file: Attachment): string {
-  const bytes = measureBase64(file.data) / 4 * 3;
-  return bytes ? `${describeFile(file)}, ${Math.round(bytes)} bytes` : describeFile(file);
+function describeFile({ url, filename, mediaType, data }: Attachment): string {
+  const name = url && !url.startsWith("data:") ? url : filename ?? mediaType;
+  const bytes = measureBase64(data) / 4 * 3;
+  return bytes ? `${name}, ${Math.round(bytes)} bytes` : name;
 }
 
 function getKey(part: Part): string {
@@ -92,10 +90,4 @@ function getKey(part: Part): string {
 
 function measureBase64(data: Attachment["data"] = ""): number {
   return typeof data === "string" ? data.length : 4 * Math.ceil(data.length / 3);
-}
-
-function encodeBase64(bytes: Uint8Array): string {
-  let text = "";
-  for (let start = 0; start < bytes.length; start += 8192) text += String.fromCharCode(...bytes.subarray(start, start + 8192));
-  return btoa(text);
 }

@@ -4,7 +4,6 @@ import type { Turn, TurnPart } from "./cache_markers.ts";
 import {
   type ChatMessage,
   describeAttachment,
-  findLastIndex,
   getFileUrl,
   hasWords,
   isAttachment,
@@ -17,7 +16,7 @@ import {
 /** Replace or remove the files in a prompt's turns. None is added: its message may have been erased. */
 export function renewFiles(turns: Turn[], messages: readonly ChatMessage[]): void {
   const sent = listFiles(messages);
-  const lastQuestion = findLastIndex(turns, isQuestion);
+  const lastQuestion = turns.findLastIndex(isQuestion);
   for (const [position, turn] of turns.entries()) {
     if (!turn.content.some(isAttachment)) continue;
     const own = findOwnMessages(turn, turns, messages);

@@ -8,7 +8,6 @@ const JSON_BYTES_MAX = 2 * 1024 * 1024 - 4096;
 /** What is kept of a text that is too long. No prompt has room for more. */
 const KEPT_CHARACTERS = 200_000;
 
-const LONE_SURROGATE = /\p{Surrogate}/gu;
 /** Fields with a file, which is limited when it is encoded, and would be broken if it were cut. */
 const FILE_FIELDS = ["image_url", "file"];
 
@@ -16,7 +15,7 @@ const encoder = new TextEncoder();
 
 /** Return a text with the replacement character for each half of one, as `slice` leaves of an emoji. */
 export function mendText(text: string): string {
-  return text.replace(LONE_SURROGATE, "\uFFFD");
+  return text.toWellFormed();
 }
 
 /** Return a message with mended texts. If it is too large, the middle of its long texts is left out, and marked. */

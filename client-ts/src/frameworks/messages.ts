@@ -91,16 +91,22 @@ export function isAnswer(message: ChatMessage): boolean {
   return message.role === "assistant" && !message.tool_calls?.length;
 }
 
-/** Return the position of the last message that passes a test, or -1. */
-export function findLastIndex<T>(messages: readonly T[], test: (message: T, position: number) => unknown): number {
-  let position = messages.length - 1;
-  while (position >= 0 && !test(messages[position]!, position)) position--;
-  return position;
+/** A message as it was sent: one of Chat Completions, or an item of the Responses API. */
+interface Original extends Partial<ChatMessage> {
+  type?: string;
+  call_id?: string;
+  name?: string;
+  arguments?: string;
 }
 
-/** Return a stored message as it was sent. */
+/** Return a stored message as it was sent. A call or a result of the Responses API gets the fields of Chat Completions. */
 export function fromStoredMessage({ role, content, original, data }: MessageView): ChatMessage {
-  const { tool_calls, tool_call_id, content: parts } = (original ?? {}) as Partial<ChatMessage>;
+  const sent = (original ?? {}) as Original;
+  const tool_calls = sent.type === "function_call"
+    ? [buildToolCall(sent.call_id!, sent.name!, sent.arguments)]
+    : sent.tool_calls;
+  const tool_call_id = sent.type === "function_call_output" ? sent.call_id : sent.tool_call_id;
+  const parts = sent.content;
   const files = Array.isArray(parts) ? parts.filter(isFilePart) : [];
   return { role, content: [{ type: "text", text: content }, ...files], tool_calls, tool_call_id, data: data ?? undefined };
 }

@@ -6,7 +6,7 @@
  */
 
 import { sha256 } from "../sha256.ts";
-import { buildMatchKey, type ChatMessage, extractText, extractWords, findLastIndex, isAnswer, isQuestion } from "./messages.ts";
+import { buildMatchKey, type ChatMessage, extractText, extractWords, isAnswer, isQuestion } from "./messages.ts";
 
 /** A question and its answer, for the question before, and the one before that. */
 const DIGESTED_MESSAGES = 5;
@@ -37,10 +37,10 @@ export function locateMessage(stored: ChatMessage, later: readonly ChatMessage[]
   }
   if (stored.role !== "assistant") return -1;
   const id = stored.data?.source_id;
-  const position = id ? findLastIndex(messages, (each) => each.data?.source_id === id) : -1;
+  const position = id ? messages.findLastIndex((each) => each.data?.source_id === id) : -1;
   const callIds = stored.tool_calls?.map((call) => call.id);
   if (position >= 0 || !callIds) return position;
-  return findLastIndex(messages, (each) => each.tool_calls?.some((call) => callIds.includes(call.id)));
+  return messages.findLastIndex((each) => each.tool_calls?.some((call) => callIds.includes(call.id)));
 }
 
 /** Return the positions of a stored question's words. A new question must have its files, too; an earlier one may have others by now. */
@@ -92,8 +92,8 @@ export function isSameAnswer(one: ChatMessage, other: ChatMessage): boolean {
 export function isFork(stored: readonly ChatMessage[], messages: readonly ChatMessage[]): boolean {
   const [storedTurns, turns] = [listTurns(stored), listTurns(messages)];
   const locate = (own: ChatTurn) =>
-    findLastIndex(turns.slice(0, -1), (other) => hasSameWords(own.question, other.question) && hasSameAnswer(own, other));
-  const common = findLastIndex(storedTurns, (turn) => locate(turn) >= 0);
+    turns.slice(0, -1).findLastIndex((other) => hasSameWords(own.question, other.question) && hasSameAnswer(own, other));
+  const common = storedTurns.findLastIndex((turn) => locate(turn) >= 0);
   const own = common < 0 ? undefined : storedTurns[common + 1];
   if (!own?.answer || !own.question.data?.continues_chat) return false;
   const other = turns[locate(storedTurns[common]!) + 1]!;
@@ -116,7 +116,7 @@ export function findEdit(
 ): { question: ChatMessage; position: number } | undefined {
   const candidates = intent === "new" ? messages.slice(0, -1) : messages;
   const byId = new Map(candidates.filter(isQuestion).map((message) => [message.data?.source_id, message]));
-  const position = findLastIndex(stored, (message) => isQuestion(message) && byId.has(message.data?.source_id));
+  const position = stored.findLastIndex((message) => isQuestion(message) && byId.has(message.data?.source_id));
   const question = byId.get(stored[position]?.data?.source_id);
   if (position < 0 || !question) return undefined;
   const isLast = question === messages.at(-1);
@@ -145,8 +145,8 @@ function hasSameWords(one: ChatMessage, other: ChatMessage): boolean {
 
 /** Return where the last turn begins: at the user's last messages that no reply separates. */
 export function findTurnStart(messages: readonly ChatMessage[]): number {
-  const end = findLastIndex(messages, isQuestion);
-  return findLastIndex(messages, (message, position) => position < end && !isQuestion(message)) + 1;
+  const end = messages.findLastIndex(isQuestion);
+  return messages.findLastIndex((message, position) => position < end && !isQuestion(message)) + 1;
 }
 
 /** Return what the session lacks of the last turn, and of the earlier ones since its end. An empty session lacks all. */

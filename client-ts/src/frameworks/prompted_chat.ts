@@ -10,7 +10,7 @@ import { type Addition, insertAdditions } from "./additions.ts";
 import { readTurns, type Turn } from "./cache_markers.ts";
 import { renewFiles } from "./current_files.ts";
 import { fitMessage, mendText } from "./limits.ts";
-import { type ChatMessage, extractText, findLastIndex, isAnswer, isQuestion } from "./messages.ts";
+import { type ChatMessage, extractText, isAnswer, isQuestion } from "./messages.ts";
 import { type MessageHints, SessionWriter } from "./session_writer.ts";
 
 const PROMPT_OPTION_NAMES = [
@@ -169,7 +169,7 @@ export class PromptedChat {
     const tool = prompt.tools.length > ownTools.length ? prompt.tools[0].function : undefined;
     const turns = readTurns(prompt.messages, isForClaude);
     renewFiles(turns, this.#messages);
-    insertAdditions(turns, additions, messages[findLastIndex(messages, isQuestion)]);
+    insertAdditions(turns, additions, messages.findLast(isQuestion));
     return { turns, hasMarkers, tool };
   }
 

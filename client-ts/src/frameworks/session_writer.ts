@@ -8,7 +8,7 @@ import { SLOW_NODE_BYTES_PER_MS } from "../retry.ts";
 import type { Session } from "../session.ts";
 import { sha256 } from "../sha256.ts";
 import type { ErasedMessages, MessageView } from "../wire.ts";
-import { buildMatchKey, type ChatMessage, findLastIndex, fromStoredMessage, isAnswer, isQuestion } from "./messages.ts";
+import { buildMatchKey, type ChatMessage, fromStoredMessage, isAnswer, isQuestion } from "./messages.ts";
 import {
   alignLastTurn,
   digestRequest,
@@ -167,7 +167,7 @@ export class SessionWriter {
     intent: MessageHints["intent"],
   ): Promise<{ earlier: ChatMessage[]; current: ChatMessage[]; continuesChat: boolean }> {
     const messages = this.#messages;
-    let erasures: Promise<ErasedMessages | undefined> | undefined;
+    let erasures: Promise<ErasedMessages> | undefined;
     const readErasures = () => erasures ??= this.#readErasures();
     if (overlap && findTurnStart(messages) > 0) overlap = await this.#checkOverlap(overlap, intent, readErasures);
     const { earlier, current } = findNewMessages(messages, overlap);
@@ -183,7 +183,7 @@ export class SessionWriter {
   async #checkOverlap(
     overlap: StoredOverlap,
     intent: MessageHints["intent"],
-    readErasures: () => Promise<ErasedMessages | undefined>,
+    readErasures: () => Promise<ErasedMessages>,
   ): Promise<StoredOverlap> {
     const messages = this.#messages;
     const { stored, position } = overlap;
@@ -210,10 +210,9 @@ export class SessionWriter {
     return aligned;
   }
 
-  /** Undefined if the node is too old to tell. */
-  async #readErasures(): Promise<ErasedMessages | undefined> {
+  async #readErasures(): Promise<ErasedMessages> {
     const unwritten = { erased: { messages: 0, followed_by: 0 } };
-    return (await this.#session.view(this.#limits).catch((error) => defaultIfSessionMissing(error, unwritten))).erased;
+    return (await this.#session.view(this.#limits).catch((error) => defaultIfSessionMissing(error, unwritten))).erased!;
   }
 
   /** Read the session back to the newest message that the framework has, or to the last question; undefined if it is empty. */
@@ -257,22 +256,18 @@ export class SessionWriter {
   }
 }
 
-/** Return those of the earlier messages that the session cannot have had. `erased` is undefined with an older node. */
+/** Return those of the earlier messages that the session cannot have had. */
 function dropErased(
   earlier: ChatMessage[],
   messages: readonly ChatMessage[],
   overlap: StoredOverlap | undefined,
-  erased: ErasedMessages | undefined,
+  erased: ErasedMessages,
 ): ChatMessage[] {
-  if (!erased) { // only their ids protect them, and those only within a turn
-    const turnEnd = earlier.findIndex(isQuestion);
-    return overlap && turnEnd >= 0 ? earlier.slice(0, turnEnd) : earlier;
-  }
   if (!erased.messages || (overlap && erased.followed_by > overlap.depth)) return earlier;
   const answer = erased.followed_by ? overlap?.later.at(-1) : undefined;
   if (!answer || !isAnswer(answer)) return [];
   // Nothing is erased after the session's last answer, as when that was regenerated.
-  const position = findLastIndex(earlier, (message) => isAnswer(message) && isSameAnswer(message, answer));
+  const position = earlier.findLastIndex((message) => isAnswer(message) && isSameAnswer(message, answer));
   return position >= 0 || !hasOtherAnswer(messages, overlap!) ? earlier.slice(position + 1) : [];
 }
 

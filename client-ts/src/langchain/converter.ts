@@ -4,14 +4,7 @@
 
 import { type Attachment, Attachments, decodePart, formatFileUrl } from "../frameworks/attachments.ts";
 import { isClaude, type Turn, type TurnPart } from "../frameworks/cache_markers.ts";
-import {
-  buildToolCall,
-  type ChatMessage,
-  extractText,
-  findLastIndex,
-  isQuestion,
-  parseToolArguments,
-} from "../frameworks/messages.ts";
+import { buildToolCall, type ChatMessage, extractText, isQuestion, parseToolArguments } from "../frameworks/messages.ts";
 import type { ModelPrompt } from "../frameworks/prompted_chat.ts";
 import { buildThinkingField, isSignedByClaude } from "../frameworks/replies.ts";
 import { MEMORY_TOOL } from "../search_context.ts";
@@ -43,7 +36,7 @@ export class Converter {
   /** Return a request with a prompt in place of its messages. */
   buildRequest(request: any, { turns, hasMarkers }: ModelPrompt, form: MarkerForm): any {
     const marker = buildMarker(request, form);
-    const lastQuestion = findLastIndex(turns, isQuestion);
+    const lastQuestion = turns.findLastIndex(isQuestion);
     const messages = turns.map((turn, position) => this.#decodeTurn(turn, position > lastQuestion, marker));
     const systemMessage = turns[0]?.role === "system" ? messages.shift() : new this.#classes.SystemMessage("");
     const { cache_control: _atEnd, ...modelSettings } = request.modelSettings ?? {};

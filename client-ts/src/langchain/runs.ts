@@ -2,7 +2,6 @@
 
 // deno-lint-ignore-file no-explicit-any -- LangChain's types, without a dependency on it
 
-import { findLastIndex } from "../frameworks/messages.ts";
 import type { MessageClasses } from "./converter.ts";
 
 /** A run that fails never says that it has ended. */
@@ -38,7 +37,7 @@ export class OpenRuns {
 
 /** Return the user's last message. */
 export function findQuestion(messages: readonly any[]): any {
-  return messages[findLastIndex(messages, (message) => message.type === "human")];
+  return messages.findLast((message) => message.type === "human");
 }
 
 /** Return a copy of a question that never reached the model. It takes that one's place in the agent's state. */

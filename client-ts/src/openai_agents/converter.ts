@@ -5,7 +5,7 @@
 import { InvalidError } from "../errors.ts";
 import { type Attachment, Attachments, decodePart, formatFileUrl } from "../frameworks/attachments.ts";
 import type { Turn, TurnPart } from "../frameworks/cache_markers.ts";
-import { buildToolCall, type ChatMessage, extractText, findLastIndex, isQuestion } from "../frameworks/messages.ts";
+import { buildToolCall, type ChatMessage, extractText, isQuestion } from "../frameworks/messages.ts";
 import type { ModelCall, ModelPrompt } from "../frameworks/prompted_chat.ts";
 import { decodeReply, encodeReply, type ReplyPart } from "../frameworks/replies.ts";
 
@@ -70,7 +70,7 @@ export class Converter implements ModelCall {
   }
 
   #decodeTurns(turns: readonly Turn[]): any[] {
-    const lastQuestion = findLastIndex(turns, isQuestion);
+    const lastQuestion = turns.findLastIndex(isQuestion);
     const toolNames = new Map<string | undefined, string>();
     return turns.flatMap((turn, position) => {
       if (turn.role === "assistant") {
