@@ -89,7 +89,7 @@ export function withMemory<Model extends LanguageModel>(
     modelId,
     supportedUrls,
     doGenerate: async (params: any) => await generate(await beginCall(params)),
-    doStream: async (params: any) => await stream(await beginCall(params), chatRequest !== undefined),
+    doStream: async (params: any) => await stream(await beginCall(params)),
   };
 }
 
@@ -126,11 +126,14 @@ async function generate({ model, converter, chat, prompt }: Call): Promise<any> 
   }
 }
 
-/** The reply is read to its end also if nobody reads this stream, so that it is stored. */
-async function stream(call: Call, storesStopped: boolean): Promise<any> {
+/**
+ * The reply is read at its own pace, so it is stored also if nobody reads this stream. The SDK cancels the stream when its last
+ * reader leaves; then the reply so far is stored as stopped.
+ */
+async function stream(call: Call): Promise<any> {
   const { prompt } = call;
   const first = await call.model.doStream(call.converter.buildParams(prompt));
-  const relay = new Relay(call, storesStopped);
+  const relay = new Relay(call);
   const start = (controller: ReadableStreamDefaultController) => void relay.run(controller, prompt, first.stream);
   return { ...first, stream: new ReadableStream({ start, cancel: (reason) => relay.cancel(reason) }) };
 }
@@ -147,16 +150,14 @@ function dropProse(send: (part: any) => void): (part: any) => void {
 /** Passes on the streams of a model's calls as one. */
 class Relay {
   #call: Call;
-  #storesStopped: boolean;
   #reader: ReadableStreamDefaultReader | undefined;
   #isCancelled = false;
   #callCount = 0;
   /** What the next text begins with. */
   #separator = "";
 
-  constructor(call: Call, storesStopped: boolean) {
+  constructor(call: Call) {
     this.#call = call;
-    this.#storesStopped = storesStopped;
   }
 
   async run(
@@ -218,8 +219,8 @@ class Relay {
         if (part.type !== "finish" && !lookUpIds.has(callId)) this.#sendPart(send, part);
       }
     } finally {
-      const isStopped = !reply.finish && (this.#isCancelled || this.#call.signal?.aborted);
-      if (isStopped && this.#storesStopped && reply.text.trim()) {
+      const isStopped = !reply.finish && !reply.hasFailed && (this.#isCancelled || this.#call.signal?.aborted);
+      if (isStopped && reply.text.trim()) {
         await this.#call.chat.addReply(markStopped({ role: "assistant", content: reply.text }), prompt);
       }
     }

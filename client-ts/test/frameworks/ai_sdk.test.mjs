@@ -7,7 +7,7 @@ import { createOpenAI } from "@ai-sdk/openai";
 import { APICallError, generateText, isStepCount, Output, streamText, tool } from "ai";
 import { withMemory } from "engram-js/ai-sdk";
 import { z } from "zod";
-import { claudeReply, LARGE_PICTURE, openChat, PICTURE, recordRequests } from "./chats.mjs";
+import { claudeReply, LARGE_PICTURE, openChat, PICTURE, recordRequests, waitFor } from "./chats.mjs";
 import { call, lookUp, scriptModel, untilAborted } from "./scripted_model.mjs";
 
 const user = (content) => ({ role: "user", content });
@@ -325,3 +325,114 @@ test("context in a first message is that of each call", async () => {
   assert.deepEqual(scripted.received(), ["user: Page 3. Hi", "assistant: Fine.", "user: Where am I?"]);
   assert.deepEqual(await stored(), alternate(...texts, "Fine.").map(format));
 });
+
+for (const hasChatRequest of [false, true]) {
+  for (const ending of ["closed", "aborted"]) {
+    test(`a stream that is ${ending} stores its marked part, ${hasChatRequest ? "with" : "without"} chatRequest`, async () => {
+      const { chat, stored } = openChat();
+      const message = { id: "1", role: "user", parts: [{ type: "text", text: "Dose?" }] };
+      const stop = new AbortController();
+      const scripted = scriptModel(["Take 50", () => untilAborted(stop.signal), "0 mg."]);
+      const model = withMemory(scripted, chat, hasChatRequest ? { chatRequest: { message } } : {});
+      const abortSignal = ending === "aborted" ? stop.signal : undefined;
+      for await (const _ of streamText({ model, prompt: "Dose?", abortSignal }).textStream) {
+        if (ending === "closed") break;
+        stop.abort();
+      }
+      await waitFor(async () => (await stored()).length === 2);
+      await generateText({ model: withMemory(scriptModel(), chat), messages: alternate("Dose?", "Take 50", "Go on.") });
+      assert.deepEqual(await stored(), alternate("Dose?", "Take 50 [… stopped]", "Go on.", "Fine.").map(format));
+    });
+  }
+}
+
+test("a stream that is closed after its error stores no answer", async () => {
+  const { chat, stored } = openChat();
+  const model = withMemory(scriptModel(["Take 50", { type: "error", error: "cut" }, () => new Promise(() => {})]), chat);
+  for await (const part of streamText({ model, prompt: "Dose?", onError() {} }).stream) {
+    if (part.type === "error") break;
+  }
+  await generateText({ model, prompt: "Dose?" });
+  assert.deepEqual(await stored(), ["user: Dose?", "assistant: Fine."]);
+});
+
+test("an answer whose finish reason is an error is not stored", async () => {
+  const { chat, stored } = openChat();
+  const scripted = scriptModel("Take 50");
+  const doGenerate = async (params) => ({ ...await scripted.doGenerate(params), finishReason: { unified: "error" } });
+  await generateText({ model: withMemory({ ...scripted, doGenerate }, chat), prompt: "Dose?" });
+  assert.deepEqual(await stored(), ["user: Dose?"]);
+});
+
+test("a long chat keeps to the budget, begins with the user, and still has its first turn", async () => {
+  const { chat } = openChat();
+  const texts = Array.from({ length: 300 }, (_, position) => `Line ${position}.`);
+  await chat.addAll(alternate("My sister Ana is allergic to nuts.", "Noted.", ...texts, "log line ".repeat(2000), "A log."));
+  const model = scriptModel();
+  await generateText({ model: withMemory(model, chat, { max_tokens: 400 }), prompt: "What is my sister Ana allergic to?" });
+  const lines = model.received().filter((line) => !line.startsWith("system"));
+  assert.ok(model.received().join().length < 2500, lines.join("\n"));
+  assert.match(lines[0], /^user/);
+  assert.match(lines.join(), /allergic to nuts/);
+  assert.match(lines.at(-1), /What is my sister Ana allergic to\?$/);
+});
+
+test("the model gets the user's other chats, but not what is private, forgotten, or another user's", async () => {
+  const [{ user, chat }, { user: other }] = [openChat(), openChat()];
+  await user.add("My boat is red.");
+  await user.add("My boat was seized.", { private: true });
+  await user.session().forget(await user.add("My boat leaks."));
+  await other.add("My boat is blue.");
+  const model = scriptModel([lookUp("boat")]);
+  await generateText({ model: withMemory(model, chat, { memory_tool: true, private: "never" }), prompt: "How is my boat?" });
+  assert.match(model.received(0).join(), /boat is red/);
+  assert.match(model.received().at(-1), /^tool: "Found 1 matching message/);
+  assert.doesNotMatch(JSON.stringify(model.prompts), /seized|leaks|blue/);
+});
+
+test("a key that may not erase cannot regenerate, and the answer stays", async () => {
+  const denial = () => Promise.resolve(Response.json({ code: "forbidden", detail: "" }, { status: 403 }));
+  const { chat, stored } = openChat({ fetch: (url, init) => url.includes("/rewind") ? denial() : fetch(url, init) });
+  const settings = { model: withMemory(scriptModel("Rex."), chat), messages: alternate("Hi", "Hello.", "Name my dog.") };
+  await generateText(settings);
+  await assert.rejects(generateText(settings), { name: "DeniedError" });
+  assert.deepEqual(await stored(), alternate("Hi", "Hello.", "Name my dog.", "Rex.").map(format));
+});
+
+test("a tool's files are stored as files and not as text, and a denial with its reason", async () => {
+  const { chat, stored } = openChat();
+  const file = (data) => ({ type: "file", mediaType: "image/png", data: { type: "data", data } });
+  const outputs = [
+    { type: "content", value: [{ type: "text", text: "The screen:" }, file(PICTURE)] },
+    { type: "content", value: [file(LARGE_PICTURE)] },
+    { type: "execution-denied", reason: "Too expensive." },
+  ];
+  const model = withMemory(scriptModel(call("find"), call("find"), call("find")), chat);
+  const find = { ...tools.find, toModelOutput: () => outputs.shift() };
+  await generateText({ model, tools: { find }, stopWhen: isStepCount(4), prompt: "Go." });
+  assert.deepEqual((await stored()).filter((line) => line.startsWith("tool")), [
+    "tool: The screen:",
+    "tool: [file not stored: image/png, 1800000 bytes]",
+    "tool: denied: Too expensive.",
+  ]);
+  assert.equal((await chat.messages().all())[2].original.content[1].image_url.url, `data:image/png;base64,${PICTURE}`);
+});
+
+for (const [specificationVersion, type] of [["v2", "media"], ["v3", "image-data"]]) {
+  test(`a provider of specification ${specificationVersion} has its files stored, and gets them back in its form`, async () => {
+    const scripted = scriptModel();
+    const model = withMemory({ ...scripted, specificationVersion }, openChat().chat, { today: false });
+    const link = { type: "file", mediaType: "image/png", data: new URL("https://example.com/boat.png") };
+    const result = { type: "content", value: [{ type, mediaType: "image/png", data: PICTURE }] };
+    const prompt = [
+      user([link]),
+      assistant([{ type: "tool-call", toolCallId: "c1", toolName: "find", input: {} }]),
+      { role: "tool", content: [{ type: "tool-result", toolCallId: "c1", output: result }] },
+    ];
+    await model.doGenerate({ prompt });
+    await model.doGenerate({ prompt: [user([{ type: "text", text: "And now?" }])] });
+    const [question, , { content: [{ output }] }] = scripted.prompts[1];
+    assert.deepEqual(question.content.find((part) => part.type === "file").data, link.data);
+    assert.deepEqual(output.value.map((part) => [part.type, part.data]), [[type, PICTURE]]);
+  });
+}

@@ -1,4 +1,5 @@
 // Sessions for the tests. ENGRAM_URL is a node.
+import { setTimeout } from "node:timers/promises";
 import { Engram } from "engram-js";
 
 export const PICTURE = "iVBORw0KGgoA";
@@ -12,6 +13,12 @@ export function openChat(settings = {}) {
   const format = ({ role, content, original }) =>
     `${role}: ${[content, ...(original?.tool_calls ?? []).map((call) => `${call.function.name}()`)].filter(Boolean).join(" ")}`;
   return { user, chat, warnings, stored: async () => (await chat.messages().all()).map(format) };
+}
+
+/** Return when `condition` holds; fail if it does not within ten seconds. */
+export async function waitFor(condition) {
+  const deadline = AbortSignal.timeout(10_000);
+  while (!await condition()) await setTimeout(5, undefined, { signal: deadline });
 }
 
 /** Return a `fetch` for a provider's client, which answers with `reply(body)` and keeps the bodies. */

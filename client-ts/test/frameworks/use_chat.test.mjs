@@ -6,7 +6,7 @@ import { isStepCount, lastAssistantMessageIsCompleteWithApprovalResponses, tool,
 import { loadMessages, storeLastResults, withMemory } from "engram-js/ai-sdk";
 import { z } from "zod";
 import { BrowserChat } from "./browser_chat.mjs";
-import { openChat, PICTURE } from "./chats.mjs";
+import { openChat, PICTURE, waitFor } from "./chats.mjs";
 import { call, lookUp, scriptModel, untilAborted } from "./scripted_model.mjs";
 
 /** Return an app whose `browser` is another after each `reload`. `settings` change the route's arguments of `streamText`. */
@@ -43,10 +43,6 @@ function openApp(replies, settings = {}) {
     await rest(signal);
   };
   return app;
-}
-
-async function waitFor(condition) {
-  while (!await condition()) await new Promise((resolve) => setTimeout(resolve, 5));
 }
 
 function describe(messages) {
