@@ -4,7 +4,7 @@ A compaction appends a *boundary*: a message without text that lists, by id, the
 history is those, and all that follow the newest boundary. A boundary holds no copy of their texts, so a retained message is found
 once, and forgetting it takes it out of the history, too.
 
-client-ts/src/openai_agents/compacted_history.ts reads and writes the same format.
+The TypeScript client wrote the same format up to 0.8.0, and such sessions must still read.
 """
 
 import json
