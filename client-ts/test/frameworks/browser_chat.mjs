@@ -2,12 +2,18 @@
 import { AbstractChat, convertToModelMessages, DefaultChatTransport, streamText } from "ai";
 
 export class BrowserChat extends AbstractChat {
-  /** `configure` returns the arguments of `streamText` for a request's body. `options` are those of `useChat`. */
+  /**
+   * `configure` returns the arguments of `streamText` for a request's body, and `consumesStream` if the route reads on after the
+   * browser has left. `options` are those of `useChat`.
+   */
   constructor(configure, { messages = [], ...options } = {}) {
     async function fetch(_url, { body, signal }) {
       const chatRequest = JSON.parse(body);
       const messages = await convertToModelMessages(chatRequest.messages);
-      return streamText({ messages, abortSignal: signal, ...configure(chatRequest) }).toUIMessageStreamResponse();
+      const { consumesStream, ...settings } = configure(chatRequest);
+      const result = streamText({ messages, abortSignal: signal, ...settings });
+      if (consumesStream) result.consumeStream();
+      return result.toUIMessageStreamResponse();
     }
     const state = {
       status: "ready",

@@ -143,9 +143,17 @@ test("a stopped answer is stored as stopped, once", async () => {
   assert.deepEqual((await app.stored()).slice(2), ["assistant: Take 50 [… stopped]", "user: Go on.", "assistant: 0 mg."]);
 });
 
+test("a route without abortSignal stores a stopped answer as stopped, too", async () => {
+  const app = openApp([], { abortSignal: undefined });
+  app.model.replies.push(["Take 50", app.stopAt("Take 50", () => new Promise(() => {}))]);
+  await app.send("Dose?");
+  await waitFor(async () => (await app.stored()).length === 2);
+  assert.deepEqual(await app.stored(), ["user: Dose?", "assistant: Take 50 [… stopped]"]);
+});
+
 for (const action of ["asks", "regenerates"]) {
-  test(`a route without abortSignal does not store a stopped stream's end after the user ${action} again`, async () => {
-    const app = openApp([], { abortSignal: undefined });
+  test(`a route that reads on does not store a stopped stream's end after the user ${action} again`, async () => {
+    const app = openApp([], { abortSignal: undefined, consumesStream: true });
     const late = Promise.withResolvers();
     app.model.replies.push(
       ["Let me check.", lookUp("mg")],

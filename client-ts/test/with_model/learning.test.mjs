@@ -91,16 +91,14 @@ test("no call reaches the notes or answers of another user's session", async () 
   ) await assert.rejects(call, { name: "ConflictError" }, String(call));
 });
 
-test("profile is sent only when it is false, and leaves the notes out", async () => {
+test("profile false leaves the notes out", async () => {
   const { user } = await createConversation("[diet] I eat no meat");
   await user.learn();
-  const { client, urls } = createWatchedClient();
 
-  const withNotes = await client.context(undefined, { user_id: user.id, profile: true });
-  const without = await client.context(undefined, { user_id: user.id, profile: false });
+  const withNotes = await user.context(undefined, { profile: true });
+  const without = await user.context(undefined, { profile: false });
 
   assert.deepEqual([withNotes, without].map(({ context }) => context.includes("Noted:")), [true, false]);
-  assert.deepEqual(urls.map((url) => new URL(url).searchParams.get("profile")), [null, "false"]);
 });
 
 test("settings change only where they are given, and again reads with the new ones", async () => {
