@@ -94,6 +94,7 @@ class Node:
         try:
             return bool(self.search(subject))
         except urllib.error.HTTPError as error:
+            error.close()
             if error.code != 404:
                 raise
             return False
@@ -354,6 +355,7 @@ def sessions_left(node: Node) -> int | None:
     try:
         left: int = node.request("GET", "/tenants/acme")["sessions"]
     except urllib.error.HTTPError as error:
+        error.close()
         if error.code != 404:
             raise
         return None
