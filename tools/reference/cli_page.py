@@ -73,12 +73,10 @@ def render_page() -> str:
 def _list_subcommands(parser: argparse.ArgumentParser, words: Sequence[str]) -> Iterator[_Command]:
     for action in parser._actions:
         if isinstance(action, argparse._SubParsersAction):
-            summaries = {choice.dest: choice.help for choice in action._choices_actions}
+            summaries = {choice.dest: choice.help or "" for choice in action._choices_actions}
             for child in dict.fromkeys(action.choices.values()):
                 name, *aliases = (name for name, other in action.choices.items() if other is child)
-                # A command that the main help leaves out has only a description.
-                summary = summaries.get(name) or child.description.partition(". ")[0]
-                yield _Command(child, [*words, name], summary, aliases)
+                yield _Command(child, [*words, name], summaries[name], aliases)
 
 
 def _render_overview(commands: Sequence[_Command]) -> str:
