@@ -1,6 +1,6 @@
 """A table of LanceDB, kept in small fragments, so that removing a row from every file rewrites only its fragment.
 
-LanceDB's own `delete` only marks rows, and its `optimize` merges fragments up to a million rows. Neither is used. Instead Lance, the
+LanceDB's own `delete` only marks rows, and its `optimize` then rewrites whole indexes. Neither is used. Instead Lance, the
 library below it, is told which fragments to write and which to drop. Searches go through LanceDB.
 """
 
