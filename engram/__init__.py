@@ -14,7 +14,7 @@ os.environ.setdefault("GRPC_VERBOSITY", "ERROR")
 
 # Its new event engine passes each message through several threads: without it a write to a cluster takes 7 % less time and
 # 8 % less CPU, measured.
-os.environ.setdefault("GRPC_EXPERIMENTS", "-event_engine_client,-event_engine_listener")
+os.environ.setdefault("GRPC_EXPERIMENTS", "-event_engine_client")
 
 # The client of the model hub would send telemetry once a day, even for a stored model, and write progress bars into the log.
 os.environ.setdefault("HF_HUB_DISABLE_TELEMETRY", "1")

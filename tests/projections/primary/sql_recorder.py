@@ -126,7 +126,9 @@ def find_scans(connection: sqlite3.Connection, sql: str) -> set[str]:
     tables |= {alias: table for table, alias in aliases}
     scans = set()
     for step in explain(connection, sql):
-        match = re.match(r"(?:SCAN|SEARCH) (\w+)(?: USING .*?(?:INDEX (\w+)|KEY|INDEX)(?: \((.*?)\))?)?", step)
+        match = re.match(
+            r"(?:SCAN|SEARCH) (\w+)(?: EXISTS)?(?: USING .*?(?:INDEX (\w+)|KEY|INDEX)(?: \((.*?)\))?)?", step
+        )
         if match is None or tables.get(match[1]) in {None, *SMALL_TABLES}:
             continue
         name, index, constraints = match[1], match[2], match[3] or ""
