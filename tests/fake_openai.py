@@ -7,6 +7,7 @@ import asyncio
 import base64
 import hashlib
 import json
+from bisect import bisect_left
 from collections import deque
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextlib import suppress
@@ -196,7 +197,8 @@ class FakeOpenAI:
         """Return the part of `text` that fits into `window` and is embedded."""
         if self.window is None or token_count(text) <= self.window:
             return text
-        return text[: _load_encoder()(text).offsets[self.window - 3][1]]
+        end = bisect_left(range(len(text)), self.window + 1, key=lambda length: token_count(text[:length]))
+        return text[: end - 1].rstrip()
 
     def rows(self, texts: Sequence[str]) -> list[dict[str, object]]:
         """Return the rows of a correct response."""

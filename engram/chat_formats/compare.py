@@ -37,9 +37,14 @@ def check_json(field: str, text: str) -> object:
         raise InvalidError(f"{field} is not JSON: {error}") from None
     if "\n" in text or "\r" in text:
         raise InvalidError(f"{field} has several lines; it takes compact JSON")
+    check_depth(field, value)
+    return value
+
+
+def check_depth(field: str, value: object) -> None:
+    """Raise InvalidError if JSON is nested too deeply. A decoder takes far more levels than Python code can recurse through."""
     if _exceeds_depth(value, DEPTH_MAX):
         raise InvalidError(f"{field} has more than {DEPTH_MAX} arrays and objects inside one another")
-    return value
 
 
 def is_same_json(one: str, other: str | None) -> bool:

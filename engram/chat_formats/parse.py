@@ -9,6 +9,7 @@ from typing import Any, Final, NamedTuple, get_args
 
 import msgspec
 
+from engram.chat_formats.compare import check_depth
 from engram.errors import InvalidError
 from engram.events import Role
 
@@ -26,6 +27,9 @@ ROLES: Final[Mapping[str, Role]] = {
 
 ROLE_BY_ITEM_TYPE: Final[Mapping[str, Role]] = {
     "reasoning": "assistant",
+    "reasoning_deadline": "assistant",
+    "current_time_reminder": "assistant",
+    "configuration_update": "assistant",
     "program": "assistant",
     "program_output": "tool",
     "mcp_list_tools": "assistant",
@@ -73,6 +77,9 @@ def parse_message(message: Mapping[str, Any], field_path: str = "") -> ParsedMes
         InvalidError: It has no role, its content is invalid, or it has neither text nor other content.
     """
     role = _parse_role(message, field_path)
+    for key, value in message.items():
+        if isinstance(value, dict | list):
+            check_depth(f"{field_path}{key}", value)
     content = message.get("content")
     if content is not None and not isinstance(content, str | list):
         raise InvalidError(

@@ -90,3 +90,13 @@ def test_empty_object_in_a_non_text_part_is_not_the_placeholder() -> None:
 
 def test_data_can_replace_the_content() -> None:
     assert parse_message({"role": "assistant", "data": {"calls": [CALL]}}).text == ""
+
+
+@pytest.mark.parametrize("field", ["content", "output"])
+def test_results_that_are_nested_deeper_than_python_recurses_are_refused(field: str) -> None:
+    parts: Any = "x"
+    for _ in range(2000):
+        parts = [{"type": "tool_result", "tool_use_id": "a", "content": parts}]
+
+    with pytest.raises(InvalidError, match=f"{field} has more than 100 arrays and objects inside one another"):
+        parse_message({"role": "tool", field: parts})

@@ -9,7 +9,11 @@ from collections.abc import Iterable
 from contextlib import closing
 from pathlib import Path
 
+from engram.log.disk.sqlite import SqliteLog
+from engram.node.offline_log import OfflineLog
+from engram.projections.maintenance.replay import replay_up_to
 from engram.projections.primary.row_scan import READ_MODELS, ReadModel, Row
+from engram.projections.primary.store import PrimaryStore
 
 MODELS = {model.name: model for model in READ_MODELS}
 
@@ -32,7 +36,13 @@ ADDED_COLUMN_COUNTS = {
 """By read model: how many columns each release added at the end."""
 
 
-def compute_released_digests(projections: Path, names: Iterable[str]) -> dict[str, str]:
+async def compute_released_digests(log_path: Path, index: int, names: Iterable[str]) -> dict[str, str]:
+    """Fold a log up to `index`, and return the digests of the read models with these names."""
+    projections = log_path.with_name("replayed.db")
+    log, store = await SqliteLog.open(log_path, read_only=True), await PrimaryStore.open(projections)
+    await replay_up_to(OfflineLog(log, index).read, store, index)
+    await store.close()
+    await log.close()
     with closing(sqlite3.connect(projections)) as connection:
         return {name: _compute_digest(connection, MODELS[name]) for name in names}
 

@@ -1,5 +1,6 @@
 """What the released version stored opens whole: its files, its backup, its export."""
 
+import asyncio
 import json
 import sqlite3
 from collections.abc import Callable, Iterator
@@ -50,12 +51,10 @@ def test_released_data_verifies_and_has_the_same_digests(
     take(stored, folder, run)
 
     checked = run("verify")
-    rebuilt = run("rebuild", "projections")
     exported = run("export", "-")
 
-    assert rebuilt.code == 0, rebuilt.err
-    digests = stored.responses["digests"]
-    assert compute_released_digests(folder.path / "projections.db", digests) == digests
+    index, digests = stored.responses["index"], stored.responses["digests"]
+    assert asyncio.run(compute_released_digests(folder.log_path, index, digests)) == digests
     assert checked.code == 0, checked.err
     assert exported.out.splitlines()[1:-1] == stored.read("export.jsonl.xz").splitlines()[1:-1]
 

@@ -117,7 +117,7 @@ class Replies:
         if not self.has_links:
             return requests
         # A reply may continue another. Each round halves such a chain, and `NO_ROW` leads to itself.
-        requests = np.append(np.where(self._is_linked_reply, self.parents, requests), NO_ROW)
+        requests = np.append(np.where(self._is_linked_reply, self.parents, requests), [NO_ROW])
         while not np.array_equal(further := requests[requests], requests):
             requests = further
         return requests[:-1]

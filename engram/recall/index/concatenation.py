@@ -56,5 +56,5 @@ def concatenate_postings(indexes: Sequence[SessionIndex]) -> SealedPostings:
     positions = np.arange(len(rows)) + (old_ends - ends).repeat(sizes)
     is_last = np.ones(len(terms), np.bool_)
     is_last[:-1] = terms[1:] != terms[:-1]
-    offsets = np.append(0, ends[is_last]).astype(np.uint32)
+    offsets = np.append([0], ends[is_last]).astype(np.uint32)
     return SealedPostings(terms[is_last], offsets, rows[positions], counts[positions])

@@ -69,7 +69,7 @@ def _remove_from_postings(sealed: SealedPostings, removed_rows: Numbers, new_row
     numbers: Numbers = new_row_numbers.astype(np.uint32 if is_wide else np.uint16)
     return SealedPostings(
         sealed.terms[has_postings],
-        np.append(0, offsets[1:][has_postings]).astype(np.uint32),
+        np.append([0], offsets[1:][has_postings]).astype(np.uint32),
         numbers.take(rows),
         np.delete(sealed.counts, positions),
     )

@@ -249,7 +249,7 @@ class ScopeFrame:
     def follow_ups(self) -> Numbers:
         """For each row, the next one of a user in its session, or `NO_ROW`; also if there is a pause before that."""
         by_user = _has_flag(self.flags, BY_USER)
-        following = np.append(by_user.nonzero()[0], NO_ROW).astype(np.int32)[by_user.cumsum()]
+        following = np.append(by_user.nonzero()[0], [NO_ROW]).astype(np.int32)[by_user.cumsum()]
         is_prompt = np.abs(np.diff(self.whens_ms, prepend=0))[following] <= EPISODE_GAP_MS
         return np.where(is_prompt & (following < np.repeat(self.starts[1:], self.sizes)), following, NO_ROW)
 

@@ -4,6 +4,7 @@ import signal
 import sqlite3
 import subprocess
 import sys
+from contextlib import closing
 from pathlib import Path
 
 import pytest
@@ -120,4 +121,5 @@ def test_unreachable_embedder_is_reported_and_nothing_is_lost(
 
     assert result.code == 1
     assert result.err.count("Traceback") == 0
-    assert sqlite3.connect(folder.projections_path).execute("SELECT count(*) FROM vectors").fetchone() == (3,)
+    with closing(sqlite3.connect(folder.projections_path)) as connection:
+        assert connection.execute("SELECT count(*) FROM vectors").fetchone() == (3,)

@@ -89,7 +89,7 @@ def test_a_link_and_the_permissions_stay_and_an_empty_file_is_no_error(home: Hom
 @pytest.mark.parametrize(
     ("data", "cause"),
     [
-        (b'{"a": 1,\n}', "line 2"),
+        (b'{"a": 1,\nb}', "line 2"),
         (TEXT.encode()[:-9], "line"),
         (TEXT.encode("utf-16"), "UTF-16"),
         (TEXT.encode("latin-1"), "line 2 is not in UTF-8"),

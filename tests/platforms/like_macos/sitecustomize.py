@@ -35,6 +35,7 @@ class System(types.ModuleType):
 for module, names in LINUX_ONLY.items():
     for name in names.split():
         vars(importlib.import_module(module)).pop(name, None)
+os.process_cpu_count = os.cpu_count  # as where there is no sched_getaffinity
 sys.__class__ = System
 if "LIKE_MACOS_LOG" in os.environ:
     with open(os.environ["LIKE_MACOS_LOG"], "a") as log:  # noqa: PTH123

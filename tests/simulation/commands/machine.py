@@ -5,6 +5,7 @@ Only SQLite's thread, the network and the clock are faked: see `FakeDatabase`, w
 
 import asyncio
 import sqlite3
+import weakref
 from collections.abc import Callable, Coroutine, Mapping, Sequence
 from contextvars import Context
 from functools import partial
@@ -54,7 +55,10 @@ class InMemoryDisk:
     """The data that outlives a machine's process: an in-memory SQLite database."""
 
     def __init__(self) -> None:
-        self.connection = sqlite3.connect(":memory:", isolation_level=None, cached_statements=256)
+        self.connection = sqlite3.connect(
+            ":memory:", isolation_level=None, cached_statements=256, check_same_thread=False
+        )
+        weakref.finalize(self, self.connection.close)  # a simulation abandons disks
 
     @property
     def state(self) -> LogState | None:

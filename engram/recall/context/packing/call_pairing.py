@@ -34,10 +34,24 @@ _ITEM_ID: Final = re.compile(r"[a-z]{2,4}_[\w-]+")
 _PROVIDER_ID: Final = re.compile(r"[a-z]{1,32}_[\w-]+")
 """The same for items that need their id. No app makes these, so any prefix will do."""
 
-_OPTIONAL_ID_TYPES: Final = frozenset({"compaction", "additional_tools", "tool_search_call", "tool_search_output"})
+_OPTIONAL_ID_TYPES: Final = frozenset(
+    {"compaction", "additional_tools", "configuration_update", "tool_search_call", "tool_search_output"}
+)
 """Items that are valid without an id, besides messages and the calls of the app's tools."""
 
-_PROVIDER_OUTPUT_TYPES: Final = frozenset({"program_output", "tool_search_output", "shell_call_output"})
+_REQUIRED_ID_TYPES: Final = frozenset({"program", "program_output", "clock_call", "clock_call_output"})
+"""Items that need their id although they have a `call_id`."""
+
+_PROVIDER_OUTPUT_TYPES: Final = frozenset(
+    {
+        "program_output",
+        "tool_search_output",
+        "shell_call_output",
+        "clock_call_output",
+        "video_metadata_call_output",
+        "video_read_call_output",
+    }
+)
 """Results that can be items of a response. The id of another result may be the app's own, which the API would refuse."""
 
 
@@ -224,7 +238,7 @@ def _is_whole_response(step: _Step, items: _Items, after_user: Collection[int]) 
 def _needs_id(item: Message) -> bool:
     if "role" in item or item.get("type") in _OPTIONAL_ID_TYPES:
         return False
-    return "call_id" not in item or item.get("type") in {"program", "program_output"}
+    return "call_id" not in item or item.get("type") in _REQUIRED_ID_TYPES
 
 
 def _restore_item_ids(step: _Step, items: _Items) -> Iterator[MessageRow]:

@@ -157,7 +157,7 @@ def _find_turns(timeline: Timeline) -> _Turns:
     begins_turn[timeline.starts[:-1]] = True
     first_rows = np.flatnonzero(begins_turn)
     is_answer = by_assistant & np.append((begins_turn | by_assistant)[1:], True)
-    return _Turns(first_rows, np.append(first_rows[1:], len(begins_turn)), is_answer)
+    return _Turns(first_rows, np.append(first_rows[1:], [len(begins_turn)]), is_answer)
 
 
 def _select_rows(candidates: RankedCandidates, turns: _Turns, turn: int, score: float) -> list[SelectedRow]:
