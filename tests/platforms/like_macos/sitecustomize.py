@@ -37,6 +37,7 @@ for module, names in LINUX_ONLY.items():
         vars(importlib.import_module(module)).pop(name, None)
 os.process_cpu_count = os.cpu_count  # as where there is no sched_getaffinity
 sys.__class__ = System
+del vars(sys)["platform"]  # or specialized bytecode would read it there, and pass over the property
 if "LIKE_MACOS_LOG" in os.environ:
     with open(os.environ["LIKE_MACOS_LOG"], "a") as log:  # noqa: PTH123
         log.write(f"{os.path.exists('/proc/self')} {sys.orig_argv!r}\n")  # noqa: PTH110
