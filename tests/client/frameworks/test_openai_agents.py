@@ -240,7 +240,8 @@ async def test_compaction_shortens_the_history_and_each_message_is_still_found_o
     context = await session.memory.context("Who is my dentist?")
     assert context.context == f"Conversation:\nuser: {DENTIST}\nassistant: {ANSWER}\nuser: Thanks."
     for dialect in ("openai", "anthropic"):
-        assert (await session.memory.context("Who is my dentist?", format=dialect)).messages == [*EXCHANGE, thanks]
+        prompt = await session.memory.prompt(dialect, today=False, cache_markers=False)
+        assert prompt["messages"] == [*EXCHANGE, thanks]
 
 
 async def test_popping_stops_at_the_start_of_a_compacted_history(compacted: Any) -> None:
