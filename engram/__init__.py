@@ -12,8 +12,7 @@ os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")
 # gRPC's C core writes to stderr by itself, about every connection that ends.
 os.environ.setdefault("GRPC_VERBOSITY", "ERROR")
 
-# Its new event engine passes each message through several threads: without it a write to a cluster takes 7 % less time and
-# 8 % less CPU, measured.
+# Its new event engine passes each message through several threads, which makes the writes of a cluster cost more.
 os.environ.setdefault("GRPC_EXPERIMENTS", "-event_engine_client")
 
 # The client of the model hub would send telemetry once a day, even for a stored model, and write progress bars into the log.
