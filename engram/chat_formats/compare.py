@@ -43,7 +43,7 @@ def check_json(field: str, text: str) -> object:
 
 def check_depth(field: str, value: object) -> None:
     """Raise InvalidError if JSON is nested too deeply. A decoder takes far more levels than Python code can recurse through."""
-    if _exceeds_depth(value, DEPTH_MAX):
+    if exceeds_depth(value, DEPTH_MAX):
         raise InvalidError(f"{field} has more than {DEPTH_MAX} arrays and objects inside one another")
 
 
@@ -90,7 +90,8 @@ def _to_canonical_json(value: object) -> bytes:
     return msgspec.json.encode(value, order="sorted")
 
 
-def _exceeds_depth(value: object, depth: int) -> bool:
+def exceeds_depth(value: object, depth: int) -> bool:
+    """Return whether JSON has more than `depth` arrays and objects inside one another."""
     level = [value]
     for _ in range(depth + 1):
         outer = [each for each in level if isinstance(each, dict | list)]

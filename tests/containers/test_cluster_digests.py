@@ -42,7 +42,7 @@ async def test_equal_nodes_pass_and_the_read_model_of_one_that_is_not_is_named(t
         altered = await asyncio.to_thread(verify, cluster, "digests")
 
     assert (equal.returncode, altered.returncode) == (0, 1), equal.stdout + altered.stdout
-    assert "PASS  digests        10 read models are the same on all three at index " in equal.stdout
+    assert "PASS  digests        12 read models are the same on all three at index " in equal.stdout
     assert "FAIL  digests        messages of node 3 is not that of node 1 at index " in altered.stdout
 
 

@@ -7,6 +7,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from itertools import chain, islice
 from typing import Any, Final
 
+from engram.chat_formats.compare import exceeds_depth
 from engram.errors import CorruptionError
 from engram.import_export.importers.owners import (
     ENVELOPE_KEY,
@@ -18,6 +19,9 @@ from engram.import_export.importers.owners import (
 
 RECORD_CHARACTERS_MAX: Final = 256 * 1024 * 1024
 """One conversation, with all that tools answered in it. The longest that people have are a tenth of that."""
+
+RECORD_DEPTH_MAX: Final = 400
+"""Arrays and objects inside one another. The decoder takes far more than the importers can recurse through."""
 
 RECORD_LIST_FIELDS: Final = frozenset(
     {"conversations", "results", "memories", "facts", "edges", "nodes", "episodes", "items"}
@@ -238,8 +242,12 @@ class _JsonScanner:
                 raise CorruptionError(
                     f"it cannot be read at character {self._discarded_characters + self._position + 1}: {error}"
                 ) from None
-            else:
-                return value
+            if exceeds_depth(value, RECORD_DEPTH_MAX):
+                raise CorruptionError(
+                    f"what ends at character {self._discarded_characters + self._position} has more than {RECORD_DEPTH_MAX} "
+                    "arrays and objects inside one another"
+                )
+            return value
 
     def _fill_buffer(self, characters: int = 1) -> bool:
         """Buffer at least `characters` more characters, or the rest of the text; return whether any were added."""

@@ -283,3 +283,16 @@ def test_a_fence_or_comment_above_json_is_named(
     result = run("import", *options, str(file))
 
     assert f"log.json: it begins with {cause}" in result.err
+
+
+def test_json_that_is_nested_too_deeply_is_rejected_with_the_cause(
+    folder: DataFolder, run: Run, tmp_path: Path
+) -> None:
+    nested = "[" * 2000 + "]" * 2000
+    (tmp_path / "chat.json").write_text(f'[{{"role": "user", "content": "Hi", "metadata": {{"a": {nested}}}}}]')
+
+    result = run("import", str(tmp_path / "chat.json"))
+
+    assert result.code != 0
+    assert "has more than 400 arrays and objects inside one another" in result.err
+    assert not folder.path.exists()
