@@ -126,7 +126,7 @@ class EnvironmentReader:
         raw = self._raw_values[name].strip()
         expanded = expand_path(self._values[name], {**self._raw_values, **self._values})
         if expanded != raw and Path(raw).exists():
-            raise ValueError(f"it means {expanded}, but there is also {Path(raw).absolute()}: move that there")
+            raise ValueError(f"it means {expanded}, but {Path(raw).absolute()} exists: move that to {expanded}")
         return expanded
 
     def check(self, condition: bool, problem: str) -> None:  # noqa: FBT001 - reads like an assertion

@@ -199,7 +199,7 @@ class TestPaths:
 
         (problem,) = problems({"HOME": "/home/ada", "ENGRAM_DATA_DIR": "~/memory"})
 
-        assert f"it means /home/ada/memory, but there is also {tmp_path}/~/memory: move that there" in problem
+        assert f"it means /home/ada/memory, but {tmp_path}/~/memory exists: move that to /home/ada/memory" in problem
 
     def test_url_is_not_expanded_as_a_path(self) -> None:
         assert Config.from_env({"LANCE_DB_PATH": "az://$web/a%20b%20"}).lance_uri == "az://$web/a%20b%20"
