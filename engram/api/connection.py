@@ -2,6 +2,7 @@
 
 import asyncio
 import logging
+import math
 from http import HTTPStatus
 
 from aiohttp import StreamReader, http_exceptions, web
@@ -86,8 +87,8 @@ class ClientConnection(HttpProtocol):
         self._is_half_closed = False
         """Whether the client has closed its side, and waits for responses."""
         self._last_request: web.BaseRequest | None = None
-        self.active_at_s = self._event_loop.time()
-        """When the latest request began, or else the connection, by the event loop's clock."""
+        self.active_at_s = -math.inf
+        """When the latest request began, by the event loop's clock. A connection that another process hands over may be idle."""
         self._is_reading_head = False
         self._stall_timer = StallTimer()
         self._written_bytes = 0

@@ -189,7 +189,7 @@ class HttpConnectionRunner:
         return 0 if server is None else len(server.connections)
 
     def count_active_connections(self, since_s: float) -> int:
-        """Return how many open connections have begun, or have begun a request, since that time of the event loop.
+        """Return how many open connections have begun a request since that time of the event loop.
 
         Under load a read takes longer than that, so it is at least the number of reads under way.
         """

@@ -89,12 +89,12 @@ async def test_only_connections_with_a_new_request_count_as_active(node: Node) -
         writer.write(request("GET", "/health"))
         assert (await read_response(reader)).status == 200
 
-    for client in clients:
+    for client in clients[1:]:
         await send(*client)
     since_s = loop.time()
-    await send(*clients[0])
+    await send(*clients[1])
 
-    assert (server.count_active_connections(opened_s), server.count_active_connections(since_s)) == (3, 1)
+    assert (server.count_active_connections(opened_s), server.count_active_connections(since_s)) == (2, 1)
     await server.stop()
     for _, writer in clients:
         writer.close()
