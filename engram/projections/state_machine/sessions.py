@@ -1,7 +1,7 @@
 """Sessions: created, shared or made private, and deleted. One that is created again under the same id gets a new key."""
 
 from collections.abc import Mapping
-from typing import Any
+from typing import Any, Final
 
 from engram.events import Event, SessionCreated, SessionDeleted, SessionExpired, VisibilityChanged, optional_user_digest
 from engram.limits import check_session
@@ -15,6 +15,9 @@ from engram.projections.state_machine.state import (
     TombstoneSubject,
     Verdict,
 )
+
+_VISIBILITY_ITEM: Final = "\x1fvisibility"
+"""Names the tombstone that a change leaves of the visibility before it. No client's id has that first character."""
 
 
 def is_same_session(session: SessionState, event: SessionCreated) -> bool:
@@ -73,16 +76,21 @@ class _VisibilityChangedRules(EventRules[VisibilityChanged]):
         staged.ensure_session(event)
         return NO_OBJECTION
 
-    def import_outcome(self, session: SessionState | None, event: VisibilityChanged, deleted_at_ms: int) -> Outcome:  # noqa: ARG002
-        if session is None or event.at_ms > session.updated_at_ms:
+    def tombstone_name(self, event: VisibilityChanged) -> str:  # noqa: ARG002
+        return _VISIBILITY_ITEM
+
+    def import_outcome(self, session: SessionState | None, event: VisibilityChanged, deleted_at_ms: int) -> Outcome:
+        """Only a later change outdates this one. Other writes to the session do not, and may precede it in the log with a later time."""
+        if session is None or event.at_ms > deleted_at_ms:
             return Outcome.ACCEPTED
-        is_current = session.visibility == event.visibility or session.updated_at_ms > event.at_ms
+        is_current = session.visibility == event.visibility or deleted_at_ms > event.at_ms
         return Outcome.DUPLICATE if is_current else Outcome.ACCEPTED
 
     def fold(self, batch: BatchState, event: VisibilityChanged) -> Verdict:
         """Share a session, or make it private; it is created if it is unknown."""
         session = batch.get_or_create_session(event)
         session.visibility = event.visibility
+        batch.add_tombstone(event, _VISIBILITY_ITEM)
         batch.mark_updated(session, event)
         return Verdict(Outcome.ACCEPTED, batch.log_index)
 

@@ -487,3 +487,25 @@ async def test_the_command_corrects_times_over_all_parts_of_a_file(
     )
 
     assert [entry[0].at_ms - THEN_MS for entry in node.entries] == [0, 1, 2]
+
+
+def visibility(value: str, after_ms: int) -> Entry:
+    return [VisibilityChanged(session_id="s", at_ms=THEN_MS + after_ms, visibility=value)]
+
+
+@pytest.mark.parametrize(
+    ("here", "imported", "expected"),
+    [
+        ([[message("m", at_ms=THEN_MS + 9)]], visibility("shared", 5), "Shared"),
+        ([visibility("shared", 1), [message("m", at_ms=THEN_MS + 9)]], visibility("private", 5), "Private"),
+        ([visibility("shared", 1), visibility("private", 9)], visibility("shared", 1), "Private"),
+    ],
+)
+async def test_only_a_later_change_of_visibility_outdates_an_imported_one(
+    http: aiohttp.ClientSession, here: Sequence[Entry], imported: Entry, expected: str
+) -> None:
+    await import_export(http, build_export(*here))
+
+    await import_export(http, build_export(imported))
+
+    assert (await (await http.get("/sessions/s")).json())["visibility"] == expected
