@@ -37,6 +37,8 @@ FACTS = {
     "wish": "Never use emojis",
     "guessed_passage": "roses are pruned",
 }
+IDS_AND_SCORES = re.compile(r"[0-9a-f][0-9a-f-]{11,}|[0-9]\.[0-9]+")
+"""Their digits can contain a PIN by chance."""
 ROUTES = [
     *(
         f"{method} {owner}/context"
@@ -131,7 +133,8 @@ def test_the_manual_lists_every_rule_that_explain_can_name():
 
 @pytest.mark.parametrize("route", ROUTES)
 def test_what_is_secret_or_private_stays_out_and_the_fact_beside_it_comes(user, route):
-    text = json.dumps(ask(user, route, "Plan a birthday dinner for my son. Is it on the checklist?"))
+    response = json.dumps(ask(user, route, "Plan a birthday dinner for my son. Is it on the checklist?"))
+    text = IDS_AND_SCORES.sub("", response)
 
     assert [each for each in (SECRET, "3309", "77123", "marmalade", "Agent", "Gotham", "Initech") if each in text] == []
     assert [kind for kind, fact in FACTS.items() if fact not in text] == []
