@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Check the running cluster of docker-compose.cluster.yml from outside, one line for each criterion; the exit code is 0
 # only if all pass. It kills the leader's container and starts it again, and writes to sessions of its own, which it
-# deletes. Needs bash, curl, and Docker with Compose 2.24 or newer.
+# deletes. Needs bash, curl, and Docker with Compose 2.24.4 or newer.
 #
 #   scripts/cluster-verify.sh                all criteria
 #   scripts/cluster-verify.sh digests        only this: are the read models of all nodes the same? It changes nothing

@@ -66,6 +66,8 @@ def restrict_redirect(redirect: RedirectError, context: QueryContext[Any]) -> Re
         return RedirectLoopError(
             f"node {redirect.leader_id} leads, but at {leader_address}, which only its own machine reaches"
         )
+    if context.node.authenticator.serves_only_own_machine and not _is_loopback_address(leader_address):
+        return RedirectLoopError(f"node {redirect.leader_id} leads, and without a key it serves only its own machine")
     return redirect
 
 

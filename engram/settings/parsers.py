@@ -17,6 +17,19 @@ KEY_CHARACTERS_MIN: Final = 32
 
 HOST_NAME: Final = re.compile(r"[a-z0-9_]([a-z0-9_.-]*[a-z0-9_])?")
 
+KEY_PLACEHOLDERS: Final = (
+    (re.compile(r"(^|\s)#"), "it has a comment in it: put that on a line of its own"),
+    (
+        re.compile(r"\$\{\w+[}:]|\$\(\w+[\s)]|^(\$\w+|\$[({].*|`.*`|%\w+%|\{\{.*\}\})$"),
+        "it is a variable or a command that nothing has expanded: give the key itself",
+    ),
+    (
+        re.compile(r"^<.*>$|a-text-of-32-characters-or-more"),  # the sample in the .env.example of earlier releases
+        "it is a sample, which others know: `openssl rand -hex 32` makes a key",
+    ),
+)
+"""Patterns of texts that land in a key's place by mistake and that anyone can guess, each with its error message."""
+
 WEB_PORTS: Final = {"http": 80, "https": 443}
 """Schemes of web pages, and their default ports, which origins leave out."""
 
@@ -236,7 +249,15 @@ def parse_api_key(value: str) -> str:
     """Parse a key that is too long to be guessed."""
     if len(value) < KEY_CHARACTERS_MIN or not value.isascii() or not value.isprintable():
         raise ValueError(f"it takes {KEY_CHARACTERS_MIN} characters of ASCII or more, as `openssl rand -hex 32` makes")
+    check_not_placeholder(value)
     return value
+
+
+def check_not_placeholder(key: str) -> None:
+    """Raise ValueError if the text of a key is a comment, an unexpanded variable or a sample."""
+    for pattern, message in KEY_PLACEHOLDERS:
+        if pattern.search(key):
+            raise ValueError(message)
 
 
 def parse_umask(value: str) -> int:

@@ -40,6 +40,11 @@ def follower(cluster: FakeCluster) -> FakeCluster:
     return cluster
 
 
+@pytest.fixture
+def open_to_other_machines(node: Node) -> None:
+    node.authenticator = Authenticator(lambda: node.store.keyring, auth_setting="optional")
+
+
 def target(route: Route) -> str:
     return targets.target(route.path, session_id="s%2F1")
 
@@ -244,6 +249,7 @@ async def behind_a_balancer(cluster: FakeCluster, tmp_path: Path) -> AsyncIterat
         await server.stop()
 
 
+@pytest.mark.usefixtures("open_to_other_machines")
 @pytest.mark.parametrize(
     ("leader_address", "headers", "status"),
     [
@@ -487,6 +493,7 @@ async def test_the_leader_writes_itself(cluster: FakeCluster, http: ClientSessio
     assert len(node.entries) == 1
 
 
+@pytest.mark.usefixtures("open_to_other_machines")
 async def test_losing_leadership_during_a_write_redirects_it(
     cluster: FakeCluster, http: ClientSession, node: Node
 ) -> None:

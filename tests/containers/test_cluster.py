@@ -52,8 +52,7 @@ print(json.load(urlopen(url))["text"])
 @pytest.fixture(scope="module")
 def cluster_run() -> subprocess.CompletedProcess[str]:
     """Return the run of the script, which builds the image from the files as they are now."""
-    names = [*(f"HTTP_PORT_{number}" for number in (1, 2, 3)), *(f"RAFT_PORT_{number}" for number in (1, 2, 3))]
-    ports = {name: str(find_free_port()) for name in names}
+    ports = {f"HTTP_PORT_{number}": str(find_free_port()) for number in (1, 2, 3)}
 
     outcome = subprocess.run(
         [PROJECT / "scripts" / "cluster-try.sh"],

@@ -1,11 +1,15 @@
-"""The container files use only existing settings, and only syntax that old and new builders, and Compose from 2.24 on, accept."""
+"""The container files use only existing settings, and only syntax that old and new builders, and Compose from 2.24.4 on, accept."""
 
+import json
 import os
 import re
+import subprocess
 from collections.abc import Iterator, Mapping
 from pathlib import Path
+from typing import Any
 
 import pytest
+import yaml
 
 from engram.settings.catalog import ENGRAM_PREFIX, SETTINGS
 from engram.settings.config import Config
@@ -21,17 +25,32 @@ def variables(path: Path) -> dict[str, str]:
     return dict(re.findall(r"\$\{([A-Z0-9_]+):-([^}]*)\}", path.read_text()))
 
 
+def read_service(path: Path, name: str) -> dict[str, Any]:
+    """Return a service with what it extends. Of its parts only the environment is merged; the others are replaced."""
+    own = yaml.safe_load(path.read_text().replace("!override ", "").replace("!override\n", "\n"))["services"][name]
+    if "extends" not in own:
+        return own
+    base = read_service(PROJECT / own["extends"]["file"], own["extends"]["service"])
+    return base | own | {"environment": base.get("environment", {}) | own.get("environment", {})}
+
+
 def environment(path: Path, service: str, overrides: Mapping[str, str]) -> dict[str, str]:
-    """Return a node's environment, both shared and service-specific, when `overrides` is set on the host."""
-    text = path.read_text()
-    shared = text[text.index("x-settings") : text.index("x-redis")] if "x-settings" in text else ""
-    own = re.search(rf"^  {service}:\n(.*?)^  \w", text, re.MULTILINE | re.DOTALL)
-    assert own is not None
+    """Return a node's environment when `overrides` is set on the host."""
     return {
-        name: re.sub(r"\$\{(\w+):-([^}]*)\}", lambda match: overrides.get(match[1], match[2]), value).strip('"')
-        for name, value in re.findall(r"^ +([A-Z][A-Z0-9_]+): (.*)$", shared + own[1], re.MULTILINE)
-        if name != "PYTHON_IMAGE"
+        name: re.sub(r"\$\{(\w+):-([^}]*)\}", lambda match: overrides.get(match[1], match[2]), value)
+        for name, value in read_service(path, service)["environment"].items()
     }
+
+
+def render(path: Path, **overrides: str) -> dict[str, Any]:
+    """Return the project as Compose itself reads it, which needs no Docker daemon."""
+    script = "source scripts/compose.sh; find_compose"
+    found = subprocess.run(["bash", "-c", script], cwd=PROJECT, capture_output=True, text=True, check=False)
+    if found.returncode != 0:
+        pytest.skip(f"NOT CHECKED: {path.name} as Compose reads it; {found.stdout.strip()}")
+    command = [*found.stdout.split(), "--env-file", os.devnull, "-f", str(path), "config", "--format", "json"]
+    environ = {name: os.environ[name] for name in ("PATH", "HOME") if name in os.environ} | overrides
+    return json.loads(subprocess.run(command, env=environ, capture_output=True, check=True).stdout)
 
 
 def examples() -> Iterator[tuple[str, str]]:
@@ -55,6 +74,13 @@ class TestExample:
         assert config.peers == {2: "127.0.0.1:9002", 3: "127.0.0.1:9003"}
         assert config.warnings == ()
 
+    def test_env_example_has_no_key_that_works(self) -> None:
+        config = Config.from_env(
+            {name: value for name, value in examples() if name.endswith("_KEY") and "TLS" not in name}
+        )
+
+        assert (config.operator_key.value, config.metrics_key.value) == (None, None)
+
     def test_env_example_lists_each_name_once(self) -> None:
         names = [name for name, _ in examples()]
 
@@ -63,13 +89,13 @@ class TestExample:
     def test_other_env_example_names_are_compose_variables(self) -> None:
         setting_names = {setting.name for setting in SETTINGS}
 
-        assert {name for name, _ in examples()} - setting_names == (
-            variables(ONE) | variables(CLUSTER)
-        ).keys() - setting_names
+        compose_names = {*variables(ONE), *variables(CLUSTER), *read_service(ONE, "engram")["build"]["args"]}
+
+        assert {name for name, _ in examples()} - setting_names == compose_names - setting_names
 
     @pytest.mark.parametrize("path", COMPOSE_FILES)
     def test_env_example_has_the_compose_defaults(self, path: Path) -> None:
-        example_values = dict(examples())
+        example_values = dict(examples()) | {"RAFT_TLS": "off"}  # the example has it beside certificates
 
         assert {name: example_values[name] for name, default in variables(path).items() if default} == {
             name: default for name, default in variables(path).items() if default
@@ -78,7 +104,7 @@ class TestExample:
 
 OF_THE_FILES = {
     "ENGRAM_BIND_ADDR", "ENGRAM_DATA_DIR", "RAFT_DB_PATH", "REDIS_URL", "NODE_ID", "RAFT_ADDR", "RAFT_ADVERTISE_ADDR",
-    "ENGRAM_ADVERTISE_ADDR", "CLUSTER_PEERS", "CLUSTER_HTTP_PEERS",
+    "ENGRAM_ADVERTISE_ADDR", "CLUSTER_PEERS", "CLUSTER_HTTP_PEERS", "ENGRAM_PUBLISHED_HOST",
 }  # fmt: skip
 """Settings that follow from the compose files' ports, volumes and services."""
 
@@ -105,7 +131,7 @@ class TestCompose:
     @pytest.mark.parametrize(("path", "service"), [(ONE, "engram"), (CLUSTER, "node-1")])
     def test_no_setting_for_a_node_on_the_host_reaches_the_container(self, path: Path, service: str) -> None:
         """All of `.env` passes, unless the file sets the name. With another path for its log, a node would start empty."""
-        assert "env_file: [{path: .env, required: false}]" in path.read_text()
+        assert read_service(path, service)["env_file"] == [{"path": ".env", "required": False}]
         assert OF_THE_FILES | {"HF_HOME", "HF_HUB_CACHE"} <= environment(path, service, {}).keys()
 
     @pytest.mark.parametrize("path", COMPOSE_FILES)
@@ -115,11 +141,10 @@ class TestCompose:
 
         assert not any(name.startswith(ENGRAM_PREFIX) for name in own)
 
-    @pytest.mark.parametrize("path", COMPOSE_FILES)
-    def test_redis_evicts_before_its_container_is_out_of_memory(self, path: Path) -> None:
+    def test_redis_evicts_before_its_container_is_out_of_memory(self) -> None:
         pattern = r"--maxmemory, (\d+)mb, --maxmemory-policy, volatile-lru.*?mem_limit: (\d+)m"
 
-        [(redis_mb, container_mb)] = re.findall(pattern, path.read_text(), re.DOTALL)
+        [(redis_mb, container_mb)] = re.findall(pattern, ONE.read_text(), re.DOTALL)
 
         assert 2 * int(redis_mb) <= int(container_mb)
 
@@ -137,6 +162,12 @@ class TestCompose:
             assert node.node_id == number
             assert {**node.peers, number: node.raft_address} == announced
             assert node.warnings == ()
+
+    @pytest.mark.parametrize("number", [1, 2, 3])
+    def test_the_log_is_offered_only_on_the_network_of_the_nodes(self, number: int) -> None:
+        bind = Config.from_env(environment(CLUSTER, f"node-{number}", {})).raft_bind
+
+        assert [bind.host] == read_service(CLUSTER, f"node-{number}")["networks"]["peers"]["aliases"]
 
     def test_redirects_lead_to_the_ports_that_are_published(self) -> None:
         overrides = {"HTTP_PORT_2": "8081", "ADVERTISE_HOST": "memory.example"}
@@ -160,6 +191,40 @@ class TestCompose:
     )
     def test_compose_files_avoid_syntax_that_old_engines_refuse(self, path: Path, newer: str) -> None:
         assert re.search(newer, path.read_text(), re.MULTILINE) is None
+
+
+@pytest.mark.node
+@pytest.mark.parametrize("path", COMPOSE_FILES)
+class TestAsComposeReadsThem:
+    @pytest.mark.parametrize("overrides", [{}, {"PUBLISH_HOST": "10.0.0.5"}])
+    def test_a_node_publishes_only_http_and_is_told_where(self, path: Path, overrides: dict[str, str]) -> None:
+        nodes = [service for service in render(path, **overrides)["services"].values() if "build" in service]
+        host = overrides.get("PUBLISH_HOST", "127.0.0.1")
+
+        assert [[(port["host_ip"], port["target"]) for port in node["ports"]] for node in nodes] == [[(host, 3000)]] * (
+            1 if path == ONE else 3
+        )
+        assert {node["environment"]["ENGRAM_PUBLISHED_HOST"] for node in nodes} == {host}
+
+    def test_each_node_has_a_volume_and_a_redis_of_its_own(self, path: Path) -> None:
+        project = render(path)
+        nodes = [service for service in project["services"].values() if "build" in service]
+
+        assert [volume["source"] for node in nodes for volume in node["volumes"]] == list(project["volumes"])
+        for node in nodes:
+            [redis] = node["depends_on"]
+            assert node["environment"]["REDIS_URL"] == f"redis://{redis}:6379/0"
+
+    def test_redis_writes_no_files(self, path: Path) -> None:
+        servers = [service for name, service in render(path)["services"].items() if name.startswith("redis")]
+
+        assert servers
+        for server in servers:
+            assert server["command"][1:5] == ["--save", "", "--appendonly", "no"]
+            assert (server.get("volumes"), server["tmpfs"]) == (
+                None,
+                ["/data"],
+            )  # or the image would get a volume there
 
 
 class TestDockerfile:

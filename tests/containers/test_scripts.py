@@ -31,11 +31,11 @@ def run_bash(*arguments: object, cwd: Path, **environ: str) -> subprocess.Comple
 @pytest.mark.parametrize(
     ("plugin", "standalone", "expected"),
     [
-        ("echo 2.24.0", "exit 1", "docker compose"),
+        ("echo 2.24.4", "exit 1", "docker compose"),
         ("echo 5.0.1", "echo 1.29.2", "docker compose"),
         ("echo v2.3.3", "echo 2.39.1-desktop.1", "docker-compose"),
         ("exit 1", "echo dev", "docker-compose"),
-        ("echo 2.23.3", "exit 1", "Compose 2.24 or newer is needed, but docker compose is 2.23.3"),
+        ("echo 2.24.3", "exit 1", "Compose 2.24.4 or newer is needed, but docker compose is 2.24.3"),
     ],
 )
 def test_the_first_compose_that_is_new_enough_is_taken(
@@ -55,7 +55,7 @@ def test_an_old_compose_is_named(tmp_path: Path, script: str, exit_code: int) ->
     result = run_bash(SCRIPTS / script, cwd=tmp_path, PATH=path)
 
     assert result.returncode == exit_code
-    assert "Compose 2.24 or newer is needed, but docker-compose is 1.29.2" in result.stdout + result.stderr
+    assert "Compose 2.24.4 or newer is needed, but docker-compose is 1.29.2" in result.stdout + result.stderr
 
 
 @pytest.mark.parametrize(

@@ -446,7 +446,7 @@ class TestSummarizer:
         assert "did you mean extractive?" in problems({"SUMMARIZER": "extractiv"})[0]
 
 
-NODE = {"NODE_ID": "1", "RAFT_ADDR": "10.0.0.1:9001", "ENGRAM_BIND_ADDR": "10.0.0.1:3000"}
+NODE = {"NODE_ID": "1", "RAFT_ADDR": "10.0.0.1:9001", "RAFT_TLS": "off", "ENGRAM_BIND_ADDR": "10.0.0.1:3000"}
 """The least that a member of a cluster on three machines is told."""
 
 
@@ -469,6 +469,7 @@ class TestCluster:
             {
                 "NODE_ID": "1",
                 "RAFT_ADDR": "[::]:9001",
+                "RAFT_TLS": "off",
                 "RAFT_ADVERTISE_ADDR": "[fd00::1]:9001",
                 "ENGRAM_BIND_ADDR": "0.0.0.0:3000",
                 "ENGRAM_ADVERTISE_ADDR": "memory.example:80",
@@ -482,7 +483,7 @@ class TestCluster:
         assert Config.from_env({**NODE, "ENGRAM_BIND_ADDR": "0.0.0.0:3000"}).http_address == "10.0.0.1:3000"
 
     def test_loopback_client_address_causes_a_warning(self) -> None:
-        config = Config.from_env({"NODE_ID": "1", "RAFT_ADDR": "10.0.0.1:9001"})
+        config = Config.from_env({**NODE, "ENGRAM_BIND_ADDR": ""})
 
         assert config.warnings == (
             "clients are redirected to 127.0.0.1:3000, which only this machine reaches: set ENGRAM_ADVERTISE_ADDR",
@@ -551,13 +552,27 @@ class TestCluster:
 
     def test_certificates_make_raft_tls_required_by_default(self, subtests: pytest.Subtests) -> None:
         for environ, mode in [
-            ({}, "off"),
+            ({"RAFT_ADDR": "127.0.0.1:9001"}, "off"),
+            ({"RAFT_ADDR": "[::1]:9001"}, "off"),
             ({"RAFT_TLS_DIR": "certs"}, "required"),
             ({"RAFT_TLS_DIR": "certs", "RAFT_TLS": "both"}, "both"),
-            ({"RAFT_TLS_DIR": "certs", "RAFT_TLS": "off"}, "off"),
+            ({"RAFT_TLS": "off"}, "off"),
         ]:
             with subtests.test(given=environ):
-                assert Config.from_env({**NODE, **environ}).raft_tls == mode
+                assert Config.from_env({**NODE, "RAFT_TLS": "", **environ}).raft_tls == mode
+
+    @pytest.mark.parametrize("address", ["10.0.0.1:9001", "0.0.0.0:9001", "[::]:9001", "engram-1.peers:9001"])
+    def test_a_member_does_not_offer_its_log_to_a_network_unasked(self, address: str) -> None:
+        [problem] = problems({**NODE, "RAFT_TLS": "", "RAFT_ADDR": address, "RAFT_ADVERTISE_ADDR": "127.0.0.1:9001"})
+
+        assert problem.startswith(
+            f"RAFT_ADDR is {address}, where anyone who reaches it would get all memory: set RAFT_TLS_DIR"
+        )
+
+    def test_certificates_are_not_ignored(self) -> None:
+        [problem] = problems({**NODE, "RAFT_TLS_DIR": "certs"})
+
+        assert problem.startswith("RAFT_TLS is 'off', but RAFT_TLS_DIR is set: set RAFT_TLS=required")
 
     def test_tls_without_certificates_is_refused(self) -> None:
         assert problems({**NODE, "RAFT_TLS": "both"}) == ["RAFT_TLS is 'both': it needs RAFT_TLS_DIR"]
@@ -565,7 +580,12 @@ class TestCluster:
     def test_all_cluster_problems_are_reported_at_once(self) -> None:
         reported = problems({"NODE_ID": "0", "CLUSTER_PEERS": "1:a:1,1:b:2", "RAFT_ADDR": "0.0.0.0:5000"})
 
-        assert [problem.split(" ")[0] for problem in reported] == ["CLUSTER_PEERS", "NODE_ID", "0.0.0.0:5000"]
+        assert [problem.split(" ")[0] for problem in reported] == [
+            "CLUSTER_PEERS",
+            "NODE_ID",
+            "0.0.0.0:5000",
+            "RAFT_ADDR",
+        ]
 
     def test_lost_disks_are_replaced_unless_that_is_turned_off(self) -> None:
         assert Config.from_env({}).replaces_lost_disks

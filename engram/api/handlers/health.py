@@ -67,7 +67,9 @@ async def ready(context: QueryContext[ReadyQuery]) -> Reply:
     authenticator = context.node.authenticator
     principal = await authenticator.authenticate(context.request.headers, context.request.method)
     is_trusted = principal.is_authenticated or (
-        authenticator.mode != "keyed" and context.node.origin_guard.trusts(context.request)
+        authenticator.mode != "keyed"
+        and not authenticator.is_stranger(context.request)
+        and context.node.origin_guard.trusts(context.request)
     )
     dependencies = [
         DependencyView(

@@ -10,6 +10,7 @@ from aiohttp import hdrs
 from engram.api.auth.authenticator import ANONYMOUS, EMPTY_KEYRING, TENANT_HEADER, Authenticator, AuthSetting, Principal
 from engram.api.auth.claims import IssuerPolicy
 from engram.api.auth.oidc import LoadedKeys, OidcIssuer
+from engram.api.auth.own_machine import LOOPBACK_ONLY, OwnMachine
 from engram.node.frontends.main_client import FrontendReads
 from engram.node.frontends.shared_state import SharedState
 from engram.projections.primary import keyring
@@ -36,6 +37,7 @@ class FrontendAuthenticator(Authenticator):
         clock: Clock,
         *,
         auth_setting: AuthSetting = "auto",
+        own_machine: OwnMachine = LOOPBACK_ONLY,
         issuer_source: IssuerSource | None = None,
         floor_index: int = 0,
     ) -> None:
@@ -45,6 +47,7 @@ class FrontendAuthenticator(Authenticator):
             issuer=None if issuer_source is None else OidcIssuer(issuer_source.policy, None, clock),
             cluster_tag=lambda: shared_state.cluster_tag,
             auth_setting=auth_setting,
+            own_machine=own_machine,
             clock=clock,
         )
         self._issuer_source = issuer_source
