@@ -15,13 +15,12 @@ import msgspec
 from engram.errors import NotReadyError, OverloadedError
 from engram.events import Event, RecallVectorsAdded, UserForgotten
 from engram.import_export.backup_format import BackupHeader, BackupWriter
-from engram.import_export.export_format import ExportHeader, ExportWriter
+from engram.import_export.export_format import ExportHeader, ExportWriter, filter_deletions_and_revocations
 from engram.import_export.learning_plan import is_state_reset
 from engram.import_export.user_export import UserFilteredLog
 from engram.projections.entries import LogEntry, ReadableLog, decode_entry, has_events
 from engram.projections.primary.event_effects import find_entries_without_effect
 from engram.projections.primary.store import PrimaryStore
-from engram.projections.redacted_log import filter_deletions
 from engram.projections.state_machine.fold import DecodedEntry
 
 CHUNK_ROWS = 512
@@ -107,37 +106,58 @@ class _AppliedLog:
 
 
 async def stream_export(
-    log: DumpableLog, store: PrimaryStore, head: ExportHeader, tenant: str, *, only_deletions: bool = False
+    log: DumpableLog, store: PrimaryStore, head: ExportHeader, tenant: str | None, *, only_deletions: bool = False
 ) -> AsyncGenerator[bytes]:
     """Yield the bytes of an export of one tenant's events in `log` as selected by `head`, up to the applied index at the start or later.
 
-    `only_deletions`: only what was deleted, without any content.
+    `only_deletions`: only what was deleted or revoked, without any content. Only then may `tenant` be None, for all tenants.
     Entries without events are left out (the log's own, and erased ones), and entries that had no effect: an import would
     refuse them again, line by line.
 
     Raises:
         CorruptionError: An entry cannot be decoded.
     """
+    assert tenant is not None or only_deletions, "an import would merge the memory of all tenants"
     writer = ExportWriter()
     part = bytearray(writer.encode_header(head))
     applied_log = _AppliedLog(log, store)
-    source = applied_log if head.user_id is None else UserFilteredLog(applied_log, store, tenant, head.user_id)
+    source: DumpableLog = applied_log
+    if head.user_id is not None:
+        assert tenant is not None, "a user belongs to one tenant"
+        source = UserFilteredLog(applied_log, store, tenant, head.user_id)
     index = head.after if head.user_id is None else max(head.after, applied_log.applied_index)
     async with aclosing(read_consistent_rows(source, head.after)) as batches:
         async for rows in batches:
             entries = _select_entries(rows, tenant, head.session_id)
+            entries = _keep_deletions(entries) if only_deletions else _keep_memory(entries)
             no_op_indexes = (
                 await store.run_query(partial(find_entries_without_effect, entries=entries)) if entries else ()
             )
             for entry in entries:
-                events = filter_deletions(entry.events) if only_deletions else entry.events
-                if events and entry.log_index not in no_op_indexes:
-                    part += writer.encode_entry(entry.log_index, strip_api_key(events))
+                if entry.log_index not in no_op_indexes:
+                    part += writer.encode_entry(entry.log_index, strip_api_key(entry.events))
                 if len(part) >= PART_BYTES:
                     yield bytes(part)
                     part.clear()
             index = max(index, rows[-1].index)
     yield bytes(part) + writer.encode_trailer(index)
+
+
+def stream_deletion_list(log: DumpableLog, store: PrimaryStore, origin: BackupHeader) -> AsyncGenerator[bytes]:
+    """Return the bytes of the list that goes with a backup: an export of the deletions and revocations of all tenants."""
+    head = msgspec.structs.replace(_build_export_header(origin), all_tenants=True)
+    return stream_export(log, store, head, None, only_deletions=True)
+
+
+def _build_export_header(origin: BackupHeader) -> ExportHeader:
+    return ExportHeader(
+        engram=origin.engram,
+        created_at_ms=origin.created_at_ms,
+        store_id=origin.store_id,
+        cluster_id=origin.cluster_id,
+        after=0,
+        session_id=None,
+    )
 
 
 def strip_api_key(events: Sequence[Event]) -> Sequence[Event]:
@@ -150,16 +170,29 @@ def strip_api_key(events: Sequence[Event]) -> Sequence[Event]:
     )
 
 
-def _select_entries(rows: Sequence[LogEntry], tenant: str, session_id: str | None) -> list[DecodedEntry]:
+def _select_entries(rows: Sequence[LogEntry], tenant: str | None, session_id: str | None) -> list[DecodedEntry]:
     session_id_bytes = b"" if session_id is None else session_id.encode("utf-8", "surrogatepass")
     entries = [decode_entry(row) for row in rows if has_events(row) and session_id_bytes in row.data]
     events = ((entry, entry.events[0]) for entry in entries)
     return [
+        entry for entry, first in events if tenant in {None, first.tenant} and session_id in {None, first.session_id}
+    ]
+
+
+def _keep_deletions(entries: Sequence[DecodedEntry]) -> list[DecodedEntry]:
+    return [
+        DecodedEntry(entry.log_index, events)
+        for entry in entries
+        if (events := filter_deletions_and_revocations(entry.events))
+    ]
+
+
+def _keep_memory(entries: Sequence[DecodedEntry]) -> list[DecodedEntry]:
+    events = ((entry, entry.events[0]) for entry in entries)
+    return [
         entry
         for entry, first in events
-        if first.tenant == tenant
-        and session_id in {None, first.session_id}
-        and (first.session_id or isinstance(first, UserForgotten))
+        if (first.session_id or isinstance(first, UserForgotten))
         and not (is_state_reset(first) or isinstance(first, RecallVectorsAdded))
     ]
 
@@ -201,6 +234,10 @@ class LogDumper:
         """
         return self._run_with_limit(lambda: stream_backup(self._log, self._make_header()))
 
+    def list_deletions(self) -> AsyncGenerator[bytes]:
+        """Return the bytes of the list of deletions and revocations of all tenants; raises like `backup`."""
+        return self._run_with_limit(lambda: stream_deletion_list(self._log, self._store, self._make_header()))
+
     def export(
         self,
         *,
@@ -216,16 +253,8 @@ class LogDumper:
         """
 
         def begin() -> AsyncGenerator[bytes]:
-            origin = self._make_header()
-            head = ExportHeader(
-                engram=origin.engram,
-                created_at_ms=origin.created_at_ms,
-                store_id=origin.store_id,
-                cluster_id=origin.cluster_id,
-                after=after,
-                session_id=session_id,
-                user_id=user_id,
-            )
+            head = _build_export_header(self._make_header())
+            head = msgspec.structs.replace(head, after=after, session_id=session_id, user_id=user_id)
             return stream_export(self._log, self._store, head, tenant, only_deletions=only_deletions)
 
         return self._run_with_limit(begin)

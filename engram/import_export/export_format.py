@@ -10,13 +10,13 @@ or with other line ends, is still valid.
 """
 
 import hashlib
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from typing import Final, Literal
 
 import msgspec
 
 from engram.errors import CorruptionError
-from engram.events import Event
+from engram.events import DELETION_EVENTS, Event, KeyRevoked, TenantDeleted
 from engram.import_export.line_reader import LineReader, describe_file_type
 
 FORMAT: Literal["engram-export"] = "engram-export"
@@ -26,6 +26,14 @@ there a message with a known id counts as the same, whatever its text is."""
 
 VERSION = 1
 """The version of the format: raised with every change that a reader must know."""
+
+REVOCATION_EVENTS: Final = (KeyRevoked, TenantDeleted)
+"""Events that end the access of keys."""
+
+
+def filter_deletions_and_revocations(events: Iterable[Event]) -> list[Event]:
+    """Return those of `events` that a restore must not undo, and that a list of deletions therefore has."""
+    return [event for event in events if isinstance(event, (DELETION_EVENTS, REVOCATION_EVENTS))]
 
 
 class ExportHeader(msgspec.Struct, frozen=True, kw_only=True):
@@ -44,6 +52,8 @@ class ExportHeader(msgspec.Struct, frozen=True, kw_only=True):
     """Those of one session; None: all."""
     user_id: str | None = None
     """Those of the sessions that a user had then; None: all."""
+    all_tenants: bool | msgspec.UnsetType = msgspec.UNSET
+    """Set in the list of deletions that goes with a backup. Other exports have one tenant."""
 
 
 class ExportEntry(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):

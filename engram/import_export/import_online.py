@@ -35,10 +35,12 @@ from engram.errors import (
 from engram.events import (
     DELETION_EVENTS,
     Event,
+    KeyRevoked,
     MessageAppended,
     MessageEmbedded,
     UserForgotten,
 )
+from engram.import_export.export_format import REVOCATION_EVENTS
 from engram.import_export.file_plan import build_absent_parts
 from engram.import_export.import_plan import (
     DeletionPolicy,
@@ -286,7 +288,7 @@ class OnlineImporter:
             if depends_on_unrecorded_entry(session, line.events):
                 break
             try:
-                self._check_line(line)
+                self._check_line(line, deletions)
             except RequestError as error:
                 return planned, _add_line_to_error(error, line.number)
             restores_users = line.is_foreign or deletions == "undo"
@@ -315,6 +317,8 @@ class OnlineImporter:
         deletions: DeletionPolicy,
         began_ms: int,
     ) -> EntryPlan:
+        if _is_revocation(line):
+            return EntryPlan((), [ImportStatus.INAPPLICABLE] * len(line.events))
         former_events = _events_in_former_session(line)
         if isinstance(line.events[0], UserForgotten):
             return plan_forgotten_user(batch.sessions.values(), line.events[0], deletions)
@@ -335,9 +339,22 @@ class OnlineImporter:
             deletions,
         )
 
-    def _check_line(self, line: ImportLine) -> None:
+    def _check_line(self, line: ImportLine, deletions: DeletionPolicy) -> None:
         for event in line.events:
-            check_event(event, now_ms=self._clock.now_ms())
+            if not _is_revocation(line):
+                check_event(event, now_ms=self._clock.now_ms())
+            elif isinstance(event, KeyRevoked) and deletions != "skip":
+                self._check_key_has_ended(event)
+
+    def _check_key_has_ended(self, event: KeyRevoked) -> None:
+        """Refuse to go past a revocation that is still due. An import does not make it: the key may have more rights than the caller."""
+        key = self._reads.keyring.keys.get(event.key_id)
+        end_ms = max(self._clock.now_ms(), event.ends_at_ms or 0)
+        if key is not None and key.tenant == event.tenant and key.is_valid_at(end_ms):
+            raise InvalidError(
+                f"the key {key.key_id} was revoked in the source, but is valid here, and an import changes no keys: "
+                f"run `engram key revoke {key.key_id}` first"
+            )
 
     async def _record_planned(
         self,
@@ -421,6 +438,10 @@ def _assign_to_tenant(tenant: str, events: Sequence[Event]) -> Sequence[Event]:
         else msgspec.structs.replace(event, tenant=tenant, by=None, reach=None, request=None)
         for event in events
     ]
+
+
+def _is_revocation(line: ImportLine) -> bool:
+    return all(isinstance(event, REVOCATION_EVENTS) for event in line.events)
 
 
 def _events_in_former_session(line: ImportLine) -> Sequence[Event]:

@@ -116,10 +116,10 @@ class Drill:
         assert job.run(cell.nodes[-1].url, "a wrong key").returncode
         assert self.s3.list_names(job.prefix) == [expired.name], "a failed backup must upload and delete nothing"
         check(job.run(cell.nodes[-1].url, cell.operator_key))
-        [name] = self.s3.list_names(job.prefix)
-        assert name != expired.name
+        name, deletions = self.s3.list_names(job.prefix)
+        assert deletions == f"{name}.deletions"
         shutil.rmtree(job.volume)
-        self.s3.rclone("copy", f":s3:{BUCKET}/{job.prefix}/{name}", str(job.volume))
+        self.s3.rclone("copy", f":s3:{BUCKET}/{job.prefix}", str(job.volume))
         report(f"cell {cell.name}: s3://{BUCKET}/{job.prefix}/{name}")
         return job.volume / name
 

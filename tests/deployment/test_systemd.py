@@ -31,8 +31,9 @@ def test_each_night_a_backup_is_made_and_the_old_ones_go(tmp_path: Path) -> None
     private.mkdir()
     backups.symlink_to(private)
     old = private / "engram-20260101T031700Z.backup"
-    old.touch()
-    os.utime(old, times=(0, 0))
+    for path in (old, private / f"{old.name}.deletions"):
+        path.touch()
+        os.utime(path, times=(0, 0))
     port = find_free_port()
     settings = {"ENGRAM_BIND_ADDR": f"0.0.0.0:{port}", "ENGRAM_OPERATOR_KEY": KEY}
     environ = {"PATH": os.environ["PATH"], "PYTHONPATH": str(PROJECT), **settings}
@@ -42,5 +43,6 @@ def test_each_night_a_backup_is_made_and_the_old_ones_go(tmp_path: Path) -> None
             done = subprocess.run(command, cwd=tmp_path, env=environ, capture_output=True, text=True, check=False)
             assert done.returncode == 0, done.stderr
 
-    [backup] = private.iterdir()
-    assert backup != old
+    backup, deletions = sorted(path.name for path in private.iterdir())
+    assert backup != old.name
+    assert deletions == f"{backup}.deletions"

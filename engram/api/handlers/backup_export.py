@@ -28,6 +28,20 @@ class DumpQuery(Struct, frozen=True, kw_only=True):
     ] = False
 
 
+class BackupQuery(DumpQuery, frozen=True, kw_only=True):
+    """Whether to copy the log, or only its deletions."""
+
+    only: (
+        Annotated[
+            Literal["deletions"],
+            Meta(
+                description="`deletions`: instead of a backup, what all tenants have deleted or revoked, as JSON lines."
+            ),
+        ]
+        | None
+    ) = None
+
+
 class ExportQuery(DumpQuery, frozen=True, kw_only=True):
     """Which events to export."""
 
@@ -39,13 +53,13 @@ class ExportQuery(DumpQuery, frozen=True, kw_only=True):
     only: (
         Annotated[
             Literal["deletions"],
-            Meta(description="`deletions`: what was deleted, by ids and times, without any text."),
+            Meta(description="`deletions`: what was deleted or revoked, by ids and times, without any text."),
         ]
         | None
     ) = None
 
 
-async def get_backup(context: QueryContext[DumpQuery]) -> StreamReply:
+async def get_backup(context: QueryContext[BackupQuery]) -> StreamReply:
     """Return an online backup of the log, consistent as of one log index.
 
     The stream has checksums, and writes go on meanwhile. `engram restore` refuses a truncated file.
@@ -54,9 +68,12 @@ async def get_backup(context: QueryContext[DumpQuery]) -> StreamReply:
     and responds with 503 `no_leader` unless `stale` is set. At most two backups and exports run at a time; a third gets
     503 `overloaded`.
     """
-    parts = context.stream_backup()
+    if context.query.only == "deletions":
+        parts = _stream_while_authorized(context, context.stream_deletion_list())
+    else:
+        parts = _record_backup_time(_stream_while_authorized(context, context.stream_backup()), context)
     await _wait_unless_stale(context)
-    return StreamReply(_record_backup_time(_stream_while_authorized(context, parts), context), BACKUP_TYPE)
+    return StreamReply(parts, BACKUP_TYPE)
 
 
 async def _record_backup_time(parts: AsyncGenerator[bytes], context: RequestContext) -> AsyncGenerator[bytes]:

@@ -10,7 +10,7 @@ import msgspec
 from engram.cli.offline import check_data_dir_empty, open_log_after_erasure, prepare_data_dir
 from engram.cli.pipe_input import STDIN_NAMES, InputFile, open_rereadable
 from engram.cli.progress import ProgressReporter
-from engram.cli.reapply_deletions import PostBackupDeletions
+from engram.cli.reapply_deletions import PostBackupDeletions, choose_lists
 from engram.errors import ConfigError
 from engram.import_export.backup_format import BackupHeader, BackupReader, BackupTrailer
 from engram.log.consensus.types import Entry
@@ -26,7 +26,7 @@ class RestoreOptions(msgspec.Struct, frozen=True, kw_only=True):
     decrypt_with: Path | None = None
     """The file with the private key of an encrypted one."""
     forgotten: Sequence[str] = ()
-    """Exports with deletions that are later than the backup."""
+    """Exports with deletions that are later than the backup, in addition to the newest list beside it."""
 
 
 async def run(config: Config, options: RestoreOptions, progress: ProgressReporter) -> int:
@@ -43,12 +43,13 @@ async def run(config: Config, options: RestoreOptions, progress: ProgressReporte
     await asyncio.to_thread(check_data_dir_empty, config)
     node_id = config.node_id or STANDALONE_ID
     async with AsyncExitStack() as stack:
-        backup, *deletion_lists = [
+        backup, *named_lists = [
             await stack.enter_async_context(open_rereadable(name, config.data_dir, progress)) for name in names
         ]
         head, tail = await verify_backup(backup, options.decrypt_with, progress)
+        deletion_lists = await choose_lists(backup, head, named_lists, options.decrypt_with, progress)
         later_deletions = PostBackupDeletions(deletion_lists, options.decrypt_with, head, tail)
-        await later_deletions.check_files(progress)
+        has_deletions = await later_deletions.check_files(progress)
         # A copy can take hours, during which a node may have started on the folder.
         await asyncio.to_thread(check_data_dir_empty, config)
         await asyncio.to_thread(prepare_data_dir, config)
@@ -58,7 +59,7 @@ async def run(config: Config, options: RestoreOptions, progress: ProgressReporte
                 aclosing(later_deletions.append_to_entries(backup_entries)) as entries,
             ):
                 await create_log_file(config.log_path, entries, node_id=node_id)
-    if options.forgotten:
+    if has_deletions:
         async with open_log_after_erasure(config, progress):  # this erases; after a crash the first start does it
             progress.report("the deleted texts are erased from all files of the node; their ids go at its first start")
     progress.report(

@@ -211,9 +211,9 @@ def test_backup_is_owner_only_and_leaves_no_temporary_file(folder: DataFolder, r
     result = run("backup", str(shelf))
 
     assert result.code == 0, result.err
-    [path] = shelf.iterdir()
-    assert path.suffix == ".backup"
-    assert stat.S_IMODE(path.stat().st_mode) == 0o600
+    paths = sorted(shelf.iterdir())
+    assert [path.suffix for path in paths] == [".backup", ".deletions"]
+    assert {stat.S_IMODE(path.stat().st_mode) for path in paths} == {0o600}
 
 
 def test_a_damaged_log_is_not_backed_up(folder: DataFolder, run: Run) -> None:

@@ -187,6 +187,7 @@ def test_file_that_is_not_an_export_is_reported_and_nothing_is_written(
     [
         ({"created_at_ms": 1}, "is older than the backup"),
         ({"store_id": "another"}, "is of another store"),
+        ({"engram": "0.8.0"}, "is of engram 0.8.0, which listed no keys"),
         ({"user_id": "ann"}, "covers only one user or session"),
     ],
 )
