@@ -1,6 +1,8 @@
 # What the Helm chart makes with its defaults (tools/manifests.py): change it there, but for the image.
 #
-#   kubectl create namespace engram
+# It has no secret: create the namespace and the Secrets engram-operator and engram-certificates first, as "Without Helm" in
+# deploy/helm/engram/README.md says. That page also has the steps for nodes that run without them. Then:
+#
 #   kubectl apply -f deploy/kubernetes/engram.yaml
 ---
 apiVersion: batch/v1
@@ -46,8 +48,12 @@ spec:
                 - bash
                 - -ec
                 - |
+                  export ENGRAM_KEY=${ENGRAM_KEY:-$ENGRAM_OPERATOR_KEY}
                   engram backup --url http://engram:3000 /backups
                   find /backups -name 'engram-*.backup*' -mtime +14 -delete
+              env:
+                - name: ENGRAM_OPERATOR_KEY
+                  valueFrom: {secretKeyRef: {name: engram-operator, key: ENGRAM_OPERATOR_KEY}}
               resources:
                 requests: {cpu: 50m, memory: 128Mi}
                 limits: {memory: 512Mi}
@@ -85,7 +91,7 @@ kind: Job
 metadata:
   namespace: engram
   # A job cannot be changed, so another pod needs another name.
-  name: engram-init-2e7cdd2f
+  name: engram-init-5891ca35
   labels:
     app.kubernetes.io/name: engram
     app.kubernetes.io/instance: engram
@@ -117,9 +123,13 @@ spec:
             - bash
             - -c
             - |
+              export ENGRAM_KEY=${ENGRAM_KEY:-$ENGRAM_OPERATOR_KEY}
               until python -c 'import sys, urllib.request as r; r.urlopen(sys.argv[1], timeout=5)' http://engram-0.engram-nodes.engram.svc.cluster.local:3000/ready 2>/dev/null; do
                 engram cluster init --url http://engram-0.engram-nodes.engram.svc.cluster.local:3000 || sleep 2
               done
+          env:
+            - name: ENGRAM_OPERATOR_KEY
+              valueFrom: {secretKeyRef: {name: engram-operator, key: ENGRAM_OPERATOR_KEY}}
           resources:
             requests: {cpu: 50m, memory: 128Mi}
             limits: {memory: 512Mi}
@@ -188,7 +198,7 @@ spec:
           image: engram:0.9.0
           imagePullPolicy: IfNotPresent
           # Pod 0 is node 1, and so on.
-          command: [bash, -c, 'NODE_ID=$((${POD_NAME##*-} + 1)) exec engram serve']
+          command: [bash, -c, 'export NODE_ID=$((${POD_NAME##*-} + 1)); RAFT_TLS_DIR=/run/engram/nodes/$NODE_ID exec engram serve']
           env:
             - name: POD_NAME
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
@@ -200,7 +210,11 @@ spec:
             - {name: RAFT_ADVERTISE_ADDR, value: "$(POD_NAME).engram-nodes.engram.svc.cluster.local:9001"}
             - {name: CLUSTER_PEERS, value: "1:engram-0.engram-nodes.engram.svc.cluster.local:9001,2:engram-1.engram-nodes.engram.svc.cluster.local:9001,3:engram-2.engram-nodes.engram.svc.cluster.local:9001"}
             - {name: ENGRAM_DATA_DIR, value: /data/engram}
+            - {name: RAFT_TLS, value: required}
             - {name: ENGRAM_ELECTION_MS, value: "1000"}
+          # The last one that has a setting wins.
+          envFrom:
+            - secretRef: {name: engram-operator}
           ports:
             - {name: http, containerPort: 3000}
             - {name: raft, containerPort: 9001}
@@ -235,8 +249,23 @@ spec:
           volumeMounts:
             - {name: data, mountPath: /data}
             - {name: tmp, mountPath: /tmp}
+            - {name: nodes-tls, mountPath: /run/engram/nodes, readOnly: true}
       volumes:
         - {name: tmp, emptyDir: {}}
+        - name: nodes-tls
+          secret:
+            secretName: engram-certificates
+            defaultMode: 0440
+            items:
+              - {key: ca.crt, path: 1/ca.crt}
+              - {key: node-1.crt, path: 1/node.crt}
+              - {key: node-1.key, path: 1/node.key}
+              - {key: ca.crt, path: 2/ca.crt}
+              - {key: node-2.crt, path: 2/node.crt}
+              - {key: node-2.key, path: 2/node.key}
+              - {key: ca.crt, path: 3/ca.crt}
+              - {key: node-3.crt, path: 3/node.crt}
+              - {key: node-3.key, path: 3/node.key}
   volumeClaimTemplates:
     - metadata:
         name: data
@@ -301,7 +330,7 @@ spec:
     - {name: http, port: 3000, targetPort: http}
     - {name: raft, port: 9001, targetPort: raft}
 ---
-# Port 9001 takes whoever reaches it, so only the nodes do.
+# Only the nodes reach port 9001, which takes connections without a certificate while a cluster changes over to TLS.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:

@@ -1,15 +1,17 @@
-"""What Kubernetes does with `deploy/kubernetes/engram.yaml`, on this machine: pods are processes, names are ports of 127.0.0.1.
+"""What Kubernetes does with the chart's objects, on this machine: pods are processes, volumes are folders, names are ports of 127.0.0.1.
 
 As the StatefulSet's controller does it, an update replaces one pod after the other, the last first, each when the one before is
 ready; the Service leads connections to pods that are ready.
 """
 
 import asyncio
+import base64
 import os
 import re
+import shutil
 import signal
 import sys
-from collections.abc import AsyncIterator, Iterator, Mapping, Sequence
+from collections.abc import AsyncIterator, Iterable, Iterator, Mapping, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager, suppress
 from functools import partial
 from pathlib import Path
@@ -24,50 +26,119 @@ from tests.server_process import PROJECT, find_free_port
 MANIFESTS = PROJECT / "deploy" / "kubernetes" / "engram.yaml"
 READY_S_MAX = 90.0
 
+BIN_FOLDER = (
+    Path(sys.executable).parent if shutil.which("engram", path=Path(sys.executable).parent) else PROJECT / ".venv/bin"
+)
+"""Where the command `engram` is: the environment of `make charts` has none of its own."""
 
-def manifests() -> Mapping[tuple[str, str], Any]:
-    """Return the objects, by kind and name."""
-    documents = yaml.safe_load_all(MANIFESTS.read_text())
+Objects = Mapping[tuple[str, str], Any]
+"""Kubernetes objects, by kind and name."""
+
+
+def index_objects(documents: Iterable[Any]) -> Objects:
     return {(one["kind"], one["metadata"]["name"]): one for one in documents}
 
 
-def _build_image_environ(home: Path) -> Mapping[str, str]:
-    bin_folder = Path(sys.executable).parent
-    return {"PATH": f"{bin_folder}:{os.environ['PATH']}", "PYTHONPATH": str(PROJECT), "HOME": str(home)}
+def read_manifests() -> Objects:
+    return index_objects(yaml.safe_load_all(MANIFESTS.read_text()))
+
+
+def build_secret(name: str, data: Mapping[str, bytes]) -> Any:
+    encoded = {key: base64.b64encode(value).decode() for key, value in data.items()}
+    return {"kind": "Secret", "metadata": {"name": name}, "data": encoded}
+
+
+class Container:
+    """The one container of a pod. Its volumes are in `folder`, and `names` has the address of each `host:port` in the cluster."""
+
+    def __init__(
+        self, name: str, spec: Mapping[str, Any], objects: Objects, names: Mapping[str, str], folder: Path
+    ) -> None:
+        [container] = spec["containers"]
+        self._name = name
+        self._objects = objects
+        self._names = names
+        self._folder = folder
+        self._mounts = {mount["mountPath"]: folder / mount["name"] for mount in container.get("volumeMounts", ())}
+        for path in (folder, *self._mounts.values()):
+            path.mkdir(parents=True, exist_ok=True)
+        for volume in spec.get("volumes", ()):
+            if "secret" in volume:
+                self._mount_secret(volume["secret"], folder / volume["name"])
+        self.command = [self._localize(word) for word in container["command"]]
+        image = {"PATH": f"{BIN_FOLDER}:{os.environ['PATH']}", "PYTHONPATH": str(PROJECT), "HOME": str(folder)}
+        self._environ = image | dict(self._list_variables(container))
+
+    async def spawn(self, command: Sequence[str], **streams: Any) -> asyncio.subprocess.Process:
+        return await asyncio.create_subprocess_exec(*command, cwd=self._folder, env=self._environ, **streams)
+
+    async def run(self, *command: str) -> str:
+        """Run a command that must succeed, as `kubectl exec` does; return its output."""
+        process = await self.spawn(command, stdout=asyncio.subprocess.PIPE)
+        try:
+            async with asyncio.timeout(READY_S_MAX):
+                output, _ = await process.communicate()
+        finally:
+            with suppress(ProcessLookupError):
+                process.kill()
+        assert process.returncode == 0, command
+        return output.decode()
+
+    def _read_secret(self, name: str) -> Mapping[str, str]:
+        return {key: base64.b64decode(value).decode() for key, value in self._objects["Secret", name]["data"].items()}
+
+    def _mount_secret(self, source: Mapping[str, Any], folder: Path) -> None:
+        secret = self._read_secret(source["secretName"])
+        for item in source["items"]:
+            path = folder / item["path"]
+            path.parent.mkdir(exist_ok=True)
+            path.write_text(secret[item["key"]])
+
+    def _list_variables(self, container: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
+        """Yield names and values; the last value of a name holds."""
+        for source in container.get("envFrom", ()):
+            yield from self._read_secret(source["secretRef"]["name"]).items()
+        for variable in container.get("env", ()):
+            match variable:
+                case {"value": value}:
+                    yield variable["name"], self._localize(value)
+                case {"valueFrom": {"secretKeyRef": reference}}:
+                    secret = self._read_secret(reference["name"])
+                    if reference["key"] in secret or not reference.get("optional"):
+                        yield variable["name"], secret[reference["key"]]
+                case _:
+                    assert variable["valueFrom"] == {"fieldRef": {"fieldPath": "metadata.name"}}
+                    yield variable["name"], self._name
+
+    def _localize(self, text: str) -> str:
+        text = text.replace("$(POD_NAME)", self._name).replace("0.0.0.0:", f"{self._name}:")
+        for name, address in self._names.items():
+            host, _, port = name.partition(":")
+            text = re.sub(rf"\b{host}(?:\.[a-z0-9.-]+)?:{port}\b", address, text)
+        if not self._mounts:
+            return text
+        return re.sub(rf"(?<![\w/])({'|'.join(self._mounts)})\b", lambda match: str(self._mounts[match[0]]), text)
 
 
 class Pod:
     """A pod of the StatefulSet."""
 
-    def __init__(self, ordinal: int, spec: Mapping[str, Any], names: Mapping[str, str], folder: Path) -> None:
-        [container] = spec["containers"]
-        self.name = f"engram-{ordinal}"
+    def __init__(
+        self, name: str, spec: Mapping[str, Any], objects: Objects, names: Mapping[str, str], folder: Path
+    ) -> None:
+        self.name = name
         self.is_ready = False
-        self.port = int(names[f"{self.name}:3000"].rpartition(":")[2])
-        self._command = container["command"]
-        self._probe = container["readinessProbe"]["httpGet"]["path"]
+        self.port = int(names[f"{name}:3000"].rpartition(":")[2])
+        self.container = Container(name, spec, objects, names, folder / name)
+        self._probe = spec["containers"][0]["readinessProbe"]["httpGet"]["path"]
         self._grace_s = spec["terminationGracePeriodSeconds"]
-        self._folder = folder / self.name
-        self._environ = dict(self._settings(container["env"], names))
+        self._log_path = folder / name / "log"
         self._process: asyncio.subprocess.Process | None = None
-
-    def _settings(self, env: Sequence[Mapping[str, Any]], names: Mapping[str, str]) -> Iterator[tuple[str, str]]:
-        for one in env:
-            value = str(one.get("value", self.name)).replace("$(POD_NAME)", self.name)
-            value = value.replace("0.0.0.0:", f"{self.name}:").replace("/data", str(self._folder))
-            for name, address in names.items():
-                host, _, port = name.partition(":")
-                value = re.sub(rf"\b{host}(?:\.[a-z0-9.-]+)?:{port}\b", address, value)
-            yield one["name"], value
 
     async def start(self) -> None:
         """Start it; return when it is ready."""
-        self._folder.mkdir(exist_ok=True)
-        passed = _build_image_environ(self._folder)
-        with (self._folder / "log").open("ab") as log:
-            self._process = await asyncio.create_subprocess_exec(
-                *self._command, cwd=self._folder, env={**passed, **self._environ}, stdout=log, stderr=log
-            )
+        with self._log_path.open("ab") as log:
+            self._process = await self.container.spawn(self.container.command, stdout=log, stderr=log)
         async with aiohttp.ClientSession() as http:
             await wait_until(partial(self._probe_succeeds, http), f"{self.name} is ready", within_s=READY_S_MAX)
         self.is_ready = True
@@ -90,13 +161,14 @@ class Pod:
 class Cluster:
     """The pods, and the Service in front of them."""
 
-    def __init__(self, folder: Path) -> None:
-        nodes = manifests()["StatefulSet", "engram"]["spec"]
+    def __init__(self, objects: Objects, folder: Path) -> None:
+        nodes = objects["StatefulSet", "engram"]["spec"]
         pods = [f"engram-{ordinal}" for ordinal in range(nodes["replicas"])]
         names = [*(f"{name}:{port}" for name in pods for port in (3000, 9001)), "engram:3000"]
         self._names = {name: f"127.0.0.1:{find_free_port()}" for name in names}
-        self.pods = [Pod(ordinal, nodes["template"]["spec"], self._names, folder) for ordinal in range(len(pods))]
+        self.pods = [Pod(name, nodes["template"]["spec"], objects, self._names, folder) for name in pods]
         self.address = self._names["engram:3000"]
+        self._objects = objects
         self._folder = folder
         self._turn = 0
 
@@ -114,16 +186,22 @@ class Cluster:
 
     async def form(self) -> None:
         """Run the Job."""
-        [pod] = [one["spec"]["template"]["spec"] for (kind, _), one in manifests().items() if kind == "Job"]
-        url = f"http://127.0.0.1:{self.pods[0].port}"
-        command = [re.sub(r"http://[\w.-]+:3000", url, word) for word in pod["containers"][0]["command"]]
-        job = await asyncio.create_subprocess_exec(*command, cwd=self._folder, env=_build_image_environ(self._folder))
-        try:
-            async with asyncio.timeout(READY_S_MAX):
-                assert await job.wait() == 0
-        finally:
-            with suppress(ProcessLookupError):
-                job.kill()
+        [job] = [one for (kind, _), one in self._objects.items() if kind == "Job"]
+        await self._run_job(job, self._folder / "init")
+
+    async def back_up(self) -> Path:
+        """Run the CronJob once; return its volume."""
+        await self._run_job(self._objects["CronJob", "engram-backup"]["spec"]["jobTemplate"], self._folder / "backup")
+        return self._folder / "backup" / "backups"
+
+    async def make_app_key(self) -> str:
+        """Make a key as the chart's notes say."""
+        command = ("engram", "key", "make", "my-app", "--rights", "read,write,forget")
+        return (await self.pods[0].container.run(*command)).strip()
+
+    async def _run_job(self, job: Mapping[str, Any], folder: Path) -> None:
+        container = Container(folder.name, job["spec"]["template"]["spec"], self._objects, self._names, folder)
+        await container.run(*container.command)
 
     async def update(self) -> None:
         """Replace every pod, as after a change of the image."""

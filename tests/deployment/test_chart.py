@@ -1,14 +1,19 @@
 """The Helm chart by Helm's own engine, and what it makes by the schemas of Kubernetes: `make charts`."""
 
+import re
+import shutil
 from collections.abc import Iterator, Mapping
+from pathlib import Path
 from typing import Any
 
+import aiohttp
 import pytest
 import yaml
 
 from engram import __version__
 from engram.tls.nodes import CA_FILE, CERTIFICATE_FILE, KEY_FILE
-from tests.deployment.kubernetes import MANIFESTS
+from engram_client import AsyncEngram
+from tests.deployment.kubernetes import MANIFESTS, Cluster, Objects, index_objects, read_manifests
 
 helm = pytest.importorskip("helm_python", reason="NOT CHECKED: the Helm chart; `make charts` does, as CI does")
 
@@ -39,10 +44,12 @@ FULL: Mapping[str, Any] = {
 }
 
 
-def render_chart(values: Mapping[str, Any], name: str = "engram") -> Iterator[Any]:
+def render_chart(
+    values: Mapping[str, Any], name: str = "engram", folder: Path = CHART, *, is_upgrade: bool = False
+) -> Iterator[Any]:
     """Yield the objects that the chart makes."""
-    with helm.Chart.load(str(CHART)) as chart:
-        texts = chart.render(dict(values), name=name, namespace="agents")
+    with helm.Chart.load(str(folder)) as chart:
+        texts = chart.render(dict(values), name=name, namespace="agents", is_upgrade=is_upgrade)
     for path, text in texts.items():
         if path.endswith(".yaml"):
             yield from filter(None, yaml.safe_load_all(text))
@@ -50,6 +57,97 @@ def render_chart(values: Mapping[str, Any], name: str = "engram") -> Iterator[An
 
 def test_manifests_equal_the_rendered_chart() -> None:
     assert MANIFESTS.read_text() == render_manifests(), "run: make charts ARGS=--write"
+
+
+def test_manifests_have_no_secret() -> None:
+    assert "Secret" not in {kind for kind, _ in read_manifests()}
+
+
+@pytest.mark.node
+@pytest.mark.timeout(300)
+async def test_a_new_release_requires_keys_and_certificates_and_backs_up(tmp_path: Path) -> None:
+    cluster = Cluster(index_objects(render_chart({})), tmp_path)
+
+    async with cluster.running(), aiohttp.ClientSession(f"http://{cluster.address}") as http:
+        async with AsyncEngram(f"http://{cluster.address}", key=await cluster.make_app_key()) as engram:
+            await engram.session("s").add("The boat is called Otter.")
+        async with http.get("/sessions/s/messages") as keyless:
+            status = keyless.status
+        raft_tls = await cluster.pods[0].container.run("printenv", "RAFT_TLS")
+        backup, deletions = sorted((await cluster.back_up()).iterdir())
+
+    assert (status, raft_tls) == (401, "required\n")
+    assert b"Otter" in backup.read_bytes()
+    assert deletions.name == f"{backup.name}.deletions"
+
+
+def upgrade(running: Objects, values: Mapping[str, Any], folder: Path) -> Objects:
+    """Render an upgrade. Offline, `lookup` finds nothing, so a copy of the chart looks into `global` instead."""
+    shutil.copytree(CHART, folder, dirs_exist_ok=True)
+    for path in (folder / "templates").iterdir():
+        path.write_text(
+            re.sub(r'lookup "\S+" (\S+) \S+ (.+) (-?}})', r"dig \1 \2 dict $.Values.global \3", path.read_text())
+        )
+    nodes = running["StatefulSet", "engram"]["spec"]
+    found = {"Pod": {f"engram-{number}": nodes["template"] for number in range(nodes["replicas"])}}
+    for (kind, name), one in running.items():
+        found.setdefault(kind, {})[name] = one
+    return index_objects(render_chart({**values, "global": found}, folder=folder, is_upgrade=True))
+
+
+def read_setting(objects: Objects, name: str) -> str | None:
+    [container] = objects["StatefulSet", "engram"]["spec"]["template"]["spec"]["containers"]
+    return next((variable["value"] for variable in container["env"] if variable["name"] == name), None)
+
+
+def list_secrets(objects: Objects) -> list[Any]:
+    return [one["data"] for (kind, _), one in objects.items() if kind == "Secret"]
+
+
+OPEN_RELEASE: Objects = {
+    ("StatefulSet", "engram"): {
+        "metadata": {"labels": {"app.kubernetes.io/version": "0.8.0"}},
+        "spec": {
+            "replicas": 3,
+            "template": {"spec": {"containers": [{"env": [{"name": "RAFT_ADDR", "value": "0.0.0.0:9001"}]}]}},
+        },
+    }
+}
+OPTIONAL: Mapping[str, Any] = {"settings": {"ENGRAM_AUTH": "optional"}}
+
+
+@pytest.mark.parametrize("values", [{}, {"keySecret": "own"}])
+def test_an_upgrade_that_may_lock_apps_out_is_refused(values: Mapping[str, Any], tmp_path: Path) -> None:
+    still_open = upgrade(OPEN_RELEASE, {**values, **OPTIONAL}, tmp_path)
+
+    for running in (OPEN_RELEASE, still_open):
+        with pytest.raises(helm.HelmError, match=r"settings\.ENGRAM_AUTH=optional"):
+            upgrade(running, values, tmp_path)
+
+
+def test_an_upgrade_that_cannot_see_the_nodes_is_refused() -> None:
+    with pytest.raises(helm.HelmError, match=r"settings\.ENGRAM_AUTH=optional"):
+        list(render_chart({}, is_upgrade=True))
+
+
+def test_an_open_release_closes_step_by_step_and_keeps_its_secrets(tmp_path: Path) -> None:
+    steps = [OPEN_RELEASE]
+
+    for values in (OPTIONAL, OPTIONAL, {"settings": {"ENGRAM_AUTH": "auto"}}, {}):
+        steps.append(upgrade(steps[-1], values, tmp_path))
+
+    assert [read_setting(step, "RAFT_TLS") for step in steps[1:]] == ["both", "required", "required", "required"]
+    assert len(list_secrets(steps[1])) == 2
+    assert list_secrets(steps[-1]) == list_secrets(steps[1])
+
+
+def test_no_two_releases_share_a_secret() -> None:
+    one, other = (
+        {text for data in list_secrets(index_objects(render_chart({}))) for text in data.values()} for _ in range(2)
+    )
+
+    assert one
+    assert one.isdisjoint(other)
 
 
 @pytest.mark.parametrize("values", [{}, FULL, UPLOAD], ids=["defaults", "everything set", "upload"])
@@ -60,7 +158,7 @@ def test_rendered_chart_matches_kubernetes_schemas(values: Mapping[str, Any], ve
     for one in objects:
         if not one["apiVersion"].startswith("monitoring."):  # of the Prometheus Operator
             kubernetes_validate.validate(one, version, strict=True)
-    assert len(objects) == (11 if values is FULL else 8)
+    assert len(objects) == (12 if values is FULL else 10)
 
 
 def test_chart_values_reach_the_nodes() -> None:
@@ -89,8 +187,10 @@ def test_jobs_use_the_configured_key(kind: str) -> None:
         return container_of(kind, values).get("env")
 
     of_secret = {"secretKeyRef": {"name": "keys", "key": "ENGRAM_OPERATOR_KEY", "optional": True}}
-    assert env() is None
-    assert env(settingsSecret="keys") == [{"name": "ENGRAM_KEY", "valueFrom": of_secret}]
+    made = {"secretKeyRef": {"name": "engram-operator", "key": "ENGRAM_OPERATOR_KEY"}}
+    assert env() == [{"name": "ENGRAM_OPERATOR_KEY", "valueFrom": made}]
+    assert env(keySecret="own")[0]["valueFrom"]["secretKeyRef"]["name"] == "own"
+    assert env(settingsSecret="keys") == [*env(), {"name": "ENGRAM_KEY", "valueFrom": of_secret}]
     assert env(settings={"ENGRAM_OPERATOR_KEY": "k" * 32}) == [{"name": "ENGRAM_KEY", "value": "k" * 32}]
 
 
@@ -147,7 +247,7 @@ def test_prometheus_scrapes_each_node_once_and_has_the_key_that_nodes_take(keys:
     services = [one["metadata"] for one in objects if one["kind"] == "Service"]
 
     assert [each["name"] for each in services if selector <= each["labels"].items()] == ["memory-engram"]
-    assert secrets == ([] if keys else ["memory-engram-metrics"])
+    assert ("memory-engram-metrics" in secrets) == (not keys)
     name = keys or "memory-engram-metrics"
     assert monitor["endpoints"][0]["authorization"]["credentials"] == {"name": name, "key": "ENGRAM_METRICS_KEY"}
     assert name in [each["secret"]["secretName"] for each in nodes["volumes"] if "secret" in each]
@@ -171,7 +271,7 @@ def test_backups_are_encrypted_to_the_keys_that_are_set() -> None:
     [job] = [one for one in render_chart(FULL) if one["kind"] == "CronJob"]
     [container] = job["spec"]["jobTemplate"]["spec"]["template"]["spec"]["containers"]
 
-    written, backup_command, _ = container["command"][-1].splitlines()
+    written, _, backup_command, _ = container["command"][-1].splitlines()
 
     assert written == r"printf '%s\n' age1office age1home > /tmp/public-keys"
     assert backup_command.endswith(" --encrypt-to /tmp/public-keys /backups")
@@ -198,6 +298,7 @@ def test_the_upload_follows_the_backup_and_gets_only_the_credentials_of_the_stor
     [
         ({"replicas": 2}, "replicas"),
         ({"settings": {"NODE_ID": "7"}}, "NODE_ID"),
+        ({"settings": {"RAFT_TLS": "off"}}, "RAFT_TLS"),
         ({"replica": 3}, "replica"),
         ({"backup": {"keepDays": 0}}, "keepDays"),
         ({"backup": {"upload": {"path": "backups/a"}}}, "backup.upload.secret"),

@@ -1,7 +1,7 @@
 {{- if .Values.monitoring.enabled }}
 {{- if not .Values.monitoring.keySecret }}
 {{- $made := lookup "v1" "Secret" .Release.Namespace (include "engram.metricsSecret" .) }}
-# With this key one reads metrics and nothing else. Nodes that have no keys take no notice of it.
+# With this key one reads metrics and nothing else.
 apiVersion: v1
 kind: Secret
 metadata:

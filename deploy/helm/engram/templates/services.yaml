@@ -28,7 +28,7 @@ spec:
     - {name: http, port: 3000, targetPort: http}
     - {name: raft, port: 9001, targetPort: raft}
 ---
-# Port 9001 takes whoever reaches it, so only the nodes do.
+# Only the nodes reach port 9001, which takes connections without a certificate while a cluster changes over to TLS.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
