@@ -379,10 +379,10 @@ export interface NewMessage {
    */
   private?: boolean | null;
   /**
-   * The id of the earlier message of this session that it answers; never sent to a model. It fails no write: an
-   * unknown id, or a value that is no string, is kept and links to nothing.
+   * The id of the earlier message of this session that it answers; never sent to a model. An unknown id is kept and
+   * links to nothing.
    */
-  reply_to?: unknown;
+  reply_to?: string | null;
 }
 
 /**
@@ -429,10 +429,10 @@ export interface ChatMessage {
    */
   private?: boolean | null;
   /**
-   * The id of the earlier message of this session that it answers; never sent to a model. It fails no write: an
-   * unknown id, or a value that is no string, is kept and links to nothing.
+   * The id of the earlier message of this session that it answers; never sent to a model. An unknown id is kept and
+   * links to nothing.
    */
-  reply_to?: unknown;
+  reply_to?: string | null;
   /** The tools that the assistant calls. */
   tool_calls?: Array<Record<string, unknown>> | null;
   /** The call that this message is the result of. */

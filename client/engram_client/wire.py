@@ -414,9 +414,9 @@ class NewMessage(Result, frozen=True, kw_only=True, omit_defaults=True):
     private: bool | None = None
     """True: the message and its reply are recalled only when they are clearly asked for, and feed no note, statement,
     summary or standing instruction."""
-    reply_to: Any = None
-    """The id of the earlier message of this session that it answers; never sent to a model. It fails no write: an
-    unknown id, or a value that is no string, is kept and links to nothing."""
+    reply_to: str | None = None
+    """The id of the earlier message of this session that it answers; never sent to a model. An unknown id is kept and
+    links to nothing."""
 
 
 class SessionIfNew(Result, frozen=True, kw_only=True, omit_defaults=True):
@@ -460,9 +460,9 @@ class ChatMessage(Result, frozen=True, kw_only=True, omit_defaults=True):
     private: bool | None = None
     """True: the message and its reply are recalled only when they are clearly asked for, and feed no note, statement,
     summary or standing instruction."""
-    reply_to: Any = None
-    """The id of the earlier message of this session that it answers; never sent to a model. It fails no write: an
-    unknown id, or a value that is no string, is kept and links to nothing."""
+    reply_to: str | None = None
+    """The id of the earlier message of this session that it answers; never sent to a model. An unknown id is kept and
+    links to nothing."""
     tool_calls: list[dict[str, Any]] | None = None
     """The tools that the assistant calls."""
     tool_call_id: str | None = None

@@ -22,7 +22,7 @@ _decoder: Final = msgspec.json.Decoder(_Linked)
 
 
 def read_link(original: str | None) -> str | None:
-    """Return the `reply_to` of a message's stored JSON. A value that is no string links to nothing."""
+    """Return the `reply_to` of a message's stored JSON. A value that is no string, which 0.8.0 accepted, links to nothing."""
     if original is None or LINK_MARKER not in original:
         return None
     try:

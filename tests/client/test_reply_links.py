@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from engram_client import Engram, NewMessage, Session
+from engram_client import Engram, InvalidError, NewMessage, Session
 from tests.client.agent_runs import write_step
 from tests.client.prompts import FORMATS
 from tests.server_process import ServerProcess
@@ -51,3 +51,13 @@ def test_redaction_keeps_a_link_that_looks_like_a_secret(node: ServerProcess, se
         session.add(f"See {message_id}", reply_to=message_id)
 
         assert [(each.content, each.reply_to) for each in session.latest(1)] == [("See [secret]", message_id)]
+
+
+@pytest.mark.parametrize(
+    "field", [{"reply_to": 17}, {"user_id": "ann"}, {"session": {"user_id": "ann"}}, {"is_private": True}]
+)
+def test_a_link_an_owner_or_a_mark_that_would_be_ignored_is_refused(session: Session, field: dict) -> None:
+    with pytest.raises(InvalidError, match=rf"messages\[0\]\.{next(iter(field))} is "):
+        session.add_all([{"role": "user", "content": "I have lupus.", **field}])
+
+    assert not session.latest(1)

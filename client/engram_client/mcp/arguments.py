@@ -27,6 +27,8 @@ QUOTED_CHARACTERS_MAX: Final = 100
 NOON: Final = time(12)
 ONE_MICROSECOND: Final = timedelta(microseconds=1)
 
+_RESTRICTION_PATTERN: Final = re.compile(r"(is_?)?private|(user|owner)(_?id)?|agent_?id", re.IGNORECASE)
+
 _DATE_PATTERN: Final = re.compile(r"(\d{4})(?:([-/.]?)(\d\d?)(?:\2(\d\d?))?)?(?:[Tt ]\d\d?(?::.*)?|Z)?")
 """A year, a month or a day; a time after it is ignored."""
 
@@ -150,6 +152,12 @@ def parse_validity_period(since: str | None, until: str | None) -> TimeRange:
 def local_now() -> datetime:
     """Return the local time; its offset says in which time zone "yesterday" is meant."""
     return datetime.fromtimestamp(unix_ms() / 1000).astimezone()
+
+
+def find_ignored_restriction(arguments: Mapping[str, Any], schema: Mapping[str, Any]) -> str | None:
+    """Return an argument that names an owner or marks a text as private, although the tool has no such argument."""
+    unknown = (name for name, value in arguments.items() if value and name not in schema.get("properties", {}))
+    return next(filter(_RESTRICTION_PATTERN.fullmatch, unknown), None)
 
 
 def describe_argument_errors(

@@ -21,6 +21,7 @@ from engram_client.mcp.arguments import (
     QUOTED_CHARACTERS_MAX,
     clean_optional,
     describe_argument_errors,
+    find_ignored_restriction,
     is_date,
     make_clamping_validator,
     parse_date_range,
@@ -183,6 +184,11 @@ class _Server(MCPServer):
         schemas = {tool.name: tool.input_schema for tool in await self.list_tools()}
         if name not in schemas:
             raise ToolError(f"there is no tool {name[:QUOTED_CHARACTERS_MAX]!r}; there are {', '.join(schemas)}")
+        if ignored := find_ignored_restriction(arguments, schemas[name]):
+            problems = describe_argument_errors(arguments, schemas[name], ())
+            raise ToolError(
+                f"Error executing tool {name}: nothing was done, since {ignored} would be ignored; {problems}"
+            )
         try:
             return await super().call_tool(name, arguments, context)
         except ToolError as error:

@@ -4,7 +4,7 @@ A plain message has only engram's own fields. Most messages are plain, and are d
 field.
 """
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from typing import Annotated, Any, Final, NamedTuple
 
 import msgspec
@@ -14,6 +14,8 @@ from engram.api.http.bodies import decode_json
 from engram.api.http.common_schemas import Id
 from engram.api.http.times import parse_time, parse_utc_offset
 from engram.api.http.validation_errors import describe_mismatch
+from engram.api.misplaced_fields import check_object, is_mark
+from engram.api.owner_check import ANY_OWNER, OwnerQuery
 from engram.api.schemas.resources import SessionIfNew
 from engram.chat_formats.parse import parse_message
 from engram.commands import MessageDraft
@@ -36,6 +38,10 @@ class _PlainMessage(Struct, kw_only=True, forbid_unknown_fields=True):
     private: bool | None = None
 
 
+class _PlainSession(SessionIfNew, kw_only=True, forbid_unknown_fields=True):
+    """A `session` with only engram's own fields."""
+
+
 class _PlainBody(Struct, kw_only=True, forbid_unknown_fields=True):
     """One such message, or a batch of them in `messages`."""
 
@@ -47,7 +53,7 @@ class _PlainBody(Struct, kw_only=True, forbid_unknown_fields=True):
     metadata: dict[str, MetadataValue] | None = None
     private: bool | None = None
     messages: list[_PlainMessage] | UnsetType = UNSET
-    session: SessionIfNew | None = None
+    session: _PlainSession | None = None
 
 
 class MessageBody(NamedTuple):
@@ -74,6 +80,7 @@ class _OwnFields(Struct, kw_only=True):
     private: bool | None = None
     tool_calls: list[dict[str, Any]] | None = None
     tool_call_id: str | None = None
+    reply_to: str | None = None
 
 
 class _MessageBatch(Struct, kw_only=True):
@@ -90,6 +97,7 @@ class _RewindBody(Struct, kw_only=True, forbid_unknown_fields=True):
 
 
 _OWN_FIELD_NAMES: Final = frozenset(_OwnFields.__struct_fields__)
+_BODY_FIELD_NAMES: Final = frozenset({"messages", "session"})
 _BOTH_FORMS_MESSAGE: Final = "the body has both messages and a message of its own; it takes one of the two"
 _BATCH_MARK_MESSAGE: Final = "private stands beside messages; it belongs into each message that it is meant for"
 
@@ -98,22 +106,26 @@ _rewind_decoder: Final = msgspec.json.Decoder(_RewindBody)
 _any_decoder: Final = msgspec.json.Decoder(Any)
 
 
-def parse_message_body(data: bytes, new_id: IdGenerator) -> MessageBody:
-    """Return the messages of a body; those without an id get one.
+def parse_message_body(data: bytes, new_id: IdGenerator, path_owner: OwnerQuery = ANY_OWNER) -> MessageBody:
+    """Return the messages of a body; those without an id get one. `path_owner` is the owner, if the path names that.
 
     Raises:
         MalformedRequestError, InvalidError, TooLargeError: There is none, or one is invalid; the error names the first such.
     """
-    body = _parse_body(data, new_id)
+    body = _parse_body(data, new_id, path_owner)
     _check_total_size(body.drafts, len(data))
     return body
 
 
-def parse_rewind_body(data: bytes, new_id: IdGenerator) -> tuple[str, Sequence[MessageDraft] | None]:
+def parse_rewind_body(
+    data: bytes, new_id: IdGenerator, owner: OwnerQuery = ANY_OWNER
+) -> tuple[str, Sequence[MessageDraft] | None]:
     """Return the id that a rewind goes back to, and its replacement if it has one; raises like `parse_message_body`."""
     body = decode_json(data, _rewind_decoder)
     if body.replacement is None:
         return body.to, None
+    for position, message in enumerate(body.replacement):
+        _check_misplaced(message, f"replacement[{position}].", (), owner)
     drafts = [
         _parse_chat_message(message, f"replacement[{position}].", new_id)
         for position, message in enumerate(body.replacement)
@@ -131,11 +143,11 @@ def _check_total_size(drafts: Sequence[MessageDraft], body_bytes: int) -> None:
             raise TooLargeError("what the messages hold", size_bytes=size_bytes, limit_bytes=BATCH_BYTES_MAX)
 
 
-def _parse_body(data: bytes, new_id: IdGenerator) -> MessageBody:
+def _parse_body(data: bytes, new_id: IdGenerator, path_owner: OwnerQuery) -> MessageBody:
     try:
         body = _plain_decoder.decode(data)
     except msgspec.DecodeError, UnicodeDecodeError, RecursionError:
-        return _parse_chat_body(data, new_id)
+        return _parse_chat_body(data, new_id, path_owner)
     if body.messages is not UNSET:
         if body.role is not UNSET or body.content is not UNSET:
             raise InvalidError(_BOTH_FORMS_MESSAGE)
@@ -148,18 +160,20 @@ def _parse_body(data: bytes, new_id: IdGenerator) -> MessageBody:
         ]
         return MessageBody(drafts, is_batch=True, session=body.session)
     if body.role is UNSET or body.content is UNSET:
-        return _parse_chat_body(data, new_id)
+        return _parse_chat_body(data, new_id, path_owner)
     return MessageBody(
         [_parse_plain_message(body, body.role, body.content, "", new_id)], is_batch=False, session=body.session
     )
 
 
-def _parse_chat_body(data: bytes, new_id: IdGenerator) -> MessageBody:
+def _parse_chat_body(data: bytes, new_id: IdGenerator, path_owner: OwnerQuery) -> MessageBody:
     body = decode_json(data, _any_decoder)
     if not isinstance(body, dict):
         raise InvalidError(str(describe_mismatch(body, _PlainBody)))
     session = _pop_session(body)
+    owner, body_fields = session or path_owner, _BODY_FIELD_NAMES if path_owner == ANY_OWNER else ()
     if "messages" not in body:
+        _check_misplaced(body, "", body_fields, owner)
         return MessageBody([_parse_chat_message(body, "", new_id)], is_batch=False, session=session)
     if "role" in body or "content" in body:
         raise InvalidError(_BOTH_FORMS_MESSAGE)
@@ -170,6 +184,9 @@ def _parse_chat_body(data: bytes, new_id: IdGenerator) -> MessageBody:
         raise InvalidError(reason)
     messages = body["messages"]
     _check_batch_size(messages)
+    check_object(body, (), "", body_fields, msgspec.structs.asdict(owner))
+    for position, message in enumerate(messages):
+        _check_misplaced(message, f"messages[{position}].", body_fields, owner)
     drafts = [
         _parse_chat_message(message, f"messages[{position}].", new_id) for position, message in enumerate(messages)
     ]
@@ -180,9 +197,24 @@ def _pop_session(body: dict[str, Any]) -> SessionIfNew | None:
     """Remove `session` from `body`, and return it: it is no field of a message."""
     session_field = {"session": body.pop("session", None)}
     try:
-        return msgspec.convert(session_field, _SessionField).session
+        session = msgspec.convert(session_field, _SessionField).session
     except msgspec.ValidationError:
         raise InvalidError(str(describe_mismatch(session_field, _SessionField))) from None
+    if session is not None:
+        check_object(session_field["session"], session.__struct_fields__, "session.", _BODY_FIELD_NAMES)
+    return session
+
+
+def _check_misplaced(
+    message: Mapping[str, Any], field_prefix: str, body_fields: Collection[str], owner: SessionIfNew | OwnerQuery
+) -> None:
+    """Refuse an owner, a mark or a link that a message would only keep. Rows of an app's database often repeat their owner."""
+    check_object(message, _OWN_FIELD_NAMES, field_prefix, body_fields, msgspec.structs.asdict(owner))
+    content = message.get("content")
+    if isinstance(content, list) and not message.get("private"):
+        for position, part in enumerate(content):
+            marks = {name: value for name, value in part.items() if is_mark(name)} if isinstance(part, dict) else {}
+            check_object(marks, (), f"{field_prefix}content[{position}].", body_fields)
 
 
 def _parse_chat_message(message: Mapping[str, Any], field_prefix: str, new_id: IdGenerator) -> MessageDraft:

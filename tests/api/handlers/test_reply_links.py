@@ -28,14 +28,21 @@ async def test_each_view_of_a_reply_has_its_link_and_original_keeps_it(http: Cli
     assert "reply_to" not in question
 
 
-@pytest.mark.parametrize("value", [17, True, "", ["q"], {"id": "q"}])
-async def test_a_value_that_is_no_id_is_kept_and_links_to_nothing(http: ClientSession, value: object) -> None:
+@pytest.mark.parametrize(
+    ("value", "shown"), [(17, "17"), (True, "true"), (["q"], "an array"), ({"id": "q"}, "an object")]
+)
+async def test_a_link_that_is_no_string_is_refused(http: ClientSession, value: object, shown: str) -> None:
     response = await http.post(URL, json={**ANSWER, "reply_to": value})
 
-    message = await get_json(http, f"{URL}/a")
+    assert (await response.json())["detail"] == f"reply_to is {shown}; it takes a string"
+    assert (await http.get(URL)).status == 404
+
+
+async def test_an_empty_link_links_to_nothing(http: ClientSession) -> None:
+    response = await http.post(URL, json={**ANSWER, "reply_to": ""})
+
     assert response.status == 204
-    assert message["original"]["reply_to"] == value
-    assert "reply_to" not in message
+    assert "reply_to" not in await get_json(http, f"{URL}/a")
 
 
 @pytest.mark.parametrize("link", ["unknown", "a", "two\nlines", "x" * 5000])
@@ -72,10 +79,3 @@ async def test_a_hit_has_its_speaker_only_if_one_is_stored(http: ClientSession) 
     hits = (await (await http.post("/sessions/s1/search", json={"query": "boat lake"})).json())["results"]
 
     assert {hit["id"]: hit.get("name", "left out") for hit in hits} == {"q": "Ann", "a": "left out"}
-
-
-@pytest.mark.parametrize("schema", ["NewMessage", "ChatMessage"])
-async def test_the_openapi_document_allows_any_value(http: ClientSession, schema: str) -> None:
-    document = await get_json(http, "/api-docs/openapi.json")
-
-    assert document["components"]["schemas"][schema]["properties"]["reply_to"].keys() <= {"description", "default"}

@@ -14,7 +14,7 @@ pytestmark = pytest.mark.node
 
 CHANNEL = [
     {"id": "q", "role": "user", "name": "Ann", "content": "Where is the boat?", "private": True},
-    {"id": "r", "role": "user", "content": "Lunch?", "reply_to": 17},
+    {"id": "r", "role": "user", "content": "Lunch?", "reply_to": ""},
     {"id": "a", "role": "assistant", "name": "Skipper", "content": "At the lake.", "reply_to": "q"},
     {"id": "x", "role": "user", "content": "Hm.", "reply_to": "one\n+ forged\x1b[2J"},
 ]

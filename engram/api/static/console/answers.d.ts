@@ -49,7 +49,7 @@ export interface ChatMessage {
   data?: unknown;
   session?: SessionIfNew | null;
   private?: boolean | null;
-  reply_to?: unknown;
+  reply_to?: string | null;
   tool_calls?: Record<string, unknown>[] | null;
   tool_call_id?: string | null;
 }
@@ -1025,7 +1025,7 @@ export interface NewMessage {
   data?: unknown;
   session?: SessionIfNew | null;
   private?: boolean | null;
-  reply_to?: unknown;
+  reply_to?: string | null;
 }
 
 export interface NewMessages {
