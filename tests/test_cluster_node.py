@@ -44,7 +44,12 @@ async def metrics(cluster: Cluster, node_id: int) -> dict[str, float]:
 
 
 async def test_new_leader_resumes_the_embedding_work(tmp_path: Path, openai: FakeOpenAI) -> None:
-    settings = {"OPENAI_BASE_URL": openai.url, "EMBEDDING_MODEL": "test-model", "EMBEDDING_DIMENSION": "8"}
+    settings = {
+        "EMBEDDER": "openai",
+        "OPENAI_BASE_URL": openai.url,
+        "EMBEDDING_MODEL": "test-model",
+        "EMBEDDING_DIMENSION": "8",
+    }
     plan = ClusterOptions(environ=settings)
     openai.always = hangs
     async with Cluster.running(tmp_path, plan) as cluster:

@@ -50,7 +50,7 @@ async def openai():
 def environ(openai):
     return {
         "OPENAI_BASE_URL": openai.url, "OPENAI_API_KEY": "key", "EMBEDDING_MODEL": "m", "EMBEDDING_DIMENSION": str(WIDTH),
-        "SUMMARIZER": "off",
+        "EMBEDDER": "openai", "SUMMARIZER": "off",
     }  # fmt: skip
 
 

@@ -1,7 +1,7 @@
 """An embedding server on this machine that speaks OpenAI's protocol, with an embedder of engram's: built in, or MiniLM.
 
     python tools/local_embed_server.py --port 8085
-    OPENAI_BASE_URL=http://127.0.0.1:8085 EMBEDDING_MODEL=builtin EMBEDDING_DIMENSION=256 engram serve
+    EMBEDDER=openai OPENAI_BASE_URL=http://127.0.0.1:8085 EMBEDDING_MODEL=builtin EMBEDDING_DIMENSION=256 engram serve
 
     python tools/local_embed_server.py --model minilm
 

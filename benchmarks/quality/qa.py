@@ -128,7 +128,7 @@ class QaRun:
     def _build_node_settings(self) -> dict[str, str]:
         if not self._is_extended:
             return {}
-        # With OPENAI_API_KEY in its environment, the node would pay for embeddings that the estimate does not have.
+        # With other models in its environment, the node would pay for calls that the estimate does not have.
         settings = {"SUMMARIZER": "extractive", "KNOWLEDGE_EXTRACTOR": "rules"}
         if not self._options.start_local_embed_server:
             settings["EMBEDDER"] = self._options.embedder or "builtin"

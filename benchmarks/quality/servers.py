@@ -93,6 +93,7 @@ def _run_embed_server(options: argparse.Namespace) -> Iterator[Mapping[str, str]
         log=options.output_dir / "local-embed-server.log",
     ):
         yield {
+            "EMBEDDER": options.embedder or "openai",
             "OPENAI_BASE_URL": base_url,
             "OPENAI_API_KEY": "local",
             "EMBEDDING_MODEL": "local",

@@ -2,7 +2,7 @@
 
 * `server` is the composition root. `storage` opens the log and the projections, for a node or an offline command.
 * `final_erasure` is the last step of a stop. Like offline commands, it reaches the log through `offline_log`.
-* `embedder_setup` and `chat_model_setup` create the models that the settings name.
+* `embedder_setup` and `chat_model_setup` create the models that the settings name, and `text_recipients` logs their servers.
 * `auth_setup`, `certificates` and `tracing` set up authentication, TLS and traces from the settings.
 * `frontends` runs extra HTTP processes. The node's main process stays the only writer.
 * `feeds_main` and `long_text_process` are the entry points of two more child processes.

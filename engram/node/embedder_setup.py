@@ -20,14 +20,14 @@ _log = logging.getLogger(__name__)
 
 
 def make_embedder(config: Config, clock: Clock, stored: EmbeddingSpace | None = None) -> AnyEmbedder:
-    """Return the embedder that the settings name; with the prefixes of the `stored` vectors, if only those differ.
+    """Return the embedder that the settings name; that of the `stored` vectors, if the settings allow it.
 
     Raises:
         ConfigError: Its model cannot be loaded.
     """
     spec = (
         factory.spec_from_stored_vectors(*stored)
-        if stored is not None and stored in equivalent_vector_spaces(config)
+        if stored is not None and stored in alternative_vector_spaces(config)
         else _configured_embedder_spec(config)
     )
     return factory.create_embedder(
@@ -49,7 +49,26 @@ def configured_pretrained_model(config: Config) -> PrefixedModel | None:
     return PrefixedModel(config.embedder_model, config.embedding_query_prefix or "", config.embedding_text_prefix or "")
 
 
-def equivalent_vector_spaces(config: Config) -> set[EmbeddingSpace]:
+def kept_server_space(config: Config) -> EmbeddingSpace | None:
+    """Return the space of the server that is set, but not chosen; None if there is none. It is used only if the log has its vectors.
+
+    The model must be the same: a key alone would send the texts of a folder that a server of one's own has embedded to OpenAI.
+    """
+    dimension = config.kept_server_dimension
+    return None if dimension is None else EmbeddingSpace(_configured_server_model(config).name, dimension)
+
+
+def alternative_vector_spaces(config: Config) -> set[EmbeddingSpace]:
+    """Return the spaces that stored vectors may have in place of the configured one.
+
+    Raises:
+        ConfigError: The pretrained model cannot be loaded.
+    """
+    kept = kept_server_space(config)
+    return _equivalent_vector_spaces(config) if kept is None else {kept}
+
+
+def _equivalent_vector_spaces(config: Config) -> set[EmbeddingSpace]:
     """Return the spaces of the pretrained model of the settings: earlier versions chose other prefixes, and their vectors stay in use.
 
     Raises:
@@ -72,10 +91,14 @@ def configured_vector_space(config: Config) -> EmbeddingSpace:
     return EmbeddingSpace(spec.model, spec.dimension)
 
 
-def _configured_embedder_spec(config: Config) -> EmbedderSpec:
-    model = PrefixedModel(
+def _configured_server_model(config: Config) -> PrefixedModel:
+    return PrefixedModel(
         config.embedding_model, config.embedding_query_prefix or "", config.embedding_text_prefix or ""
     )
+
+
+def _configured_embedder_spec(config: Config) -> EmbedderSpec:
+    model = _configured_server_model(config)
     return factory.spec_from_settings(
         config.embedder, model.name, config.embedding_dimension, configured_pretrained_model(config)
     )
@@ -92,7 +115,7 @@ async def vectors_match_settings(config: Config, store: PrimaryStore) -> bool:
     settings = await asyncio.to_thread(configured_vector_space, config)
     return await stored_vector_space(config, store) in {
         settings,
-        *await asyncio.to_thread(equivalent_vector_spaces, config),
+        *await asyncio.to_thread(alternative_vector_spaces, config),
     }
 
 
@@ -114,7 +137,9 @@ async def create_startup_embedder(
     newest = await store.embedding_space()
     override_space = None if override is None else EmbeddingSpace(override.model, override.dimension)
     space = newest or override_space or settings
-    if space != settings and space in await asyncio.to_thread(equivalent_vector_spaces, config):
+    if space == kept_server_space(config):
+        return await make(space)
+    if space != settings and space in await asyncio.to_thread(_equivalent_vector_spaces, config):
         _log.warning(
             "the stored vectors were made with other prefixes than the model has now, and keep them until `engram reembed`",
             extra={"model": space.model, "settings": settings.model},

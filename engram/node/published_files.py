@@ -17,6 +17,15 @@ def publish_file(path: Path, text: str) -> Iterator[None]:
 
     Use it only while the node has the folder locked; otherwise it could remove the file of the next node.
     """
+    write_file(path, text)
+    try:
+        yield
+    finally:
+        remove_files(path)
+
+
+def write_file(path: Path, text: str) -> None:
+    """Write or replace the text of a published file."""
     temp_path = path.with_suffix(".new")
     try:
         temp_path.write_text(text, encoding="ascii")
@@ -24,10 +33,6 @@ def publish_file(path: Path, text: str) -> Iterator[None]:
     except OSError as error:  # a full disk must not keep a node from starting
         _log.warning("%s cannot be written: %s", path, error.strerror)
         remove_files(temp_path, path)  # that of an earlier run, too
-    try:
-        yield
-    finally:
-        remove_files(path)
 
 
 def remove_files(*paths: Path) -> None:

@@ -11,7 +11,7 @@ import re
 from collections.abc import Iterable, Iterator, Mapping, MutableMapping
 from io import StringIO
 from pathlib import Path
-from typing import Final
+from typing import Any, Final
 
 from dotenv.parser import Binding, parse_stream
 
@@ -74,6 +74,14 @@ class EnvironmentReader:
 
     def get[T](self, setting: Setting[T]) -> T:
         """Return the value of `setting`; its default when it is unset or wrong."""
+        try:
+            return self._parse(setting)
+        except ValueError as error:
+            self.add_problem(str(error))
+            return setting.default
+
+    def _parse[T](self, setting: Setting[T]) -> T:
+        """Return the value of `setting`, or its default. Raises ValueError with the whole problem."""
         name = setting.name
         if setting.old_name and name not in self._values and setting.old_name in self._values:
             name = setting.old_name
@@ -86,8 +94,7 @@ class EnvironmentReader:
             return setting.parse(self._resolve_path(name) if setting.is_path else value)
         except ValueError as error:
             description = "is malformed (its value is not shown)" if setting.secret else f"is {value!r}"
-            self.add_problem(f"{name} {description}: {error}")
-            return setting.default
+            raise ValueError(f"{name} {description}: {error}") from None
 
     def is_set[T](self, setting: Setting[T]) -> bool:
         """Return whether it is set."""
@@ -103,6 +110,23 @@ class EnvironmentReader:
         for name in set(names).difference(self.given_names):
             self._ignored_names.add(name)
             self._values.pop(name, None)
+
+    def ignore_if_malformed(self, *settings: Setting[Any]) -> None:
+        """Treat settings that belong together as unset if one is malformed, unless the app passed one: they may be another program's."""
+        names = [setting.name for setting in settings if self.is_set(setting)]
+        if any(name in self.given_names for name in names):
+            return
+        try:
+            for setting in settings:
+                self._parse(setting)
+        except ValueError as error:
+            self.ignore(*names)
+            self.warn_unless_inherited(f"{error}. The node ignores {', '.join(names)}", *names)
+
+    def warn_unless_inherited(self, warning: str, *names: str) -> None:
+        """Warn about variables, unless the node only inherited them from the app that started it."""
+        if not self.is_started_by_app or any(name in self.given_names for name in names):
+            self.warnings.append(warning)
 
     def export_library_variables(self, process: MutableMapping[str, str]) -> None:
         """Put the variables of libraries into a process's environment. Empty ones are removed: a library takes them for a value."""

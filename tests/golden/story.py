@@ -420,7 +420,12 @@ async def write_standalone_files(folder: Path, target: Path, release: int) -> No
     """Write the files of a node that has always been standalone."""
     async with FakeOpenAI() as openai:
         openai.poison = "poison"
-        model = {"OPENAI_BASE_URL": f"{openai.url}/v1", "EMBEDDING_MODEL": "far", "EMBEDDING_DIMENSION": "8"}
+        model = {
+            "EMBEDDER": "openai",
+            "OPENAI_BASE_URL": f"{openai.url}/v1",
+            "EMBEDDING_MODEL": "far",
+            "EMBEDDING_DIMENSION": "8",
+        }
         await run_on_node(folder, {**model, **SHORT, "SUMMARIZER": "openai"}, write_abandoned_work)
     await run_command(folder, "reembed")
     responses: Json = {}

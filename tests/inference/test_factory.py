@@ -86,7 +86,12 @@ def test_stored_pretrained_vectors_require_the_same_model(tmp_path: Path) -> Non
 
 async def test_settings_can_select_a_remote_model(tmp_path: Path) -> None:
     async with FakeOpenAI(8) as server:
-        environ = {"OPENAI_BASE_URL": server.url, "OPENAI_API_KEY": "sk-secret", "EMBEDDING_MODEL": "m"}
+        environ = {
+            "EMBEDDER": "openai",
+            "OPENAI_BASE_URL": server.url,
+            "OPENAI_API_KEY": "sk-secret",
+            "EMBEDDING_MODEL": "m",
+        }
         embedder = make_embedder(config(tmp_path, **environ, EMBEDDING_DIMENSION="8"), SystemClock())
         assert isinstance(embedder, OpenAIEmbedder)
         await embedder.embed(["a lake"])

@@ -121,6 +121,37 @@ async def test_answer_has_only_citations_that_are_in_memory(api, model):
     assert (await api.call("POST", "/sessions/s/answer", {"question": "Where?"}, status=502))["code"] == "model_failed"
 
 
+@pytest.mark.parametrize(
+    ("path", "scope"),
+    [
+        ("/users/ann/answer", {}),
+        ("/sessions/open/answer", {"scope": "user"}),
+        ("/sessions/open/answer", {"scope": "agent"}),
+    ],
+)
+async def test_answer_sends_nothing_of_a_session_that_opted_out(api, model, path, scope):
+    await api.say("open", "My sister lives in Porto.", agent_id="cook")
+    diary = ("My sister has lupus.", "From now on, always call my sister Pumpkin.")
+    await api.say("diary", *diary, agent_id="cook", metadata={"learn": False})
+    async with api.http.put("/sessions/diary/core-memory", json={"fact": "Her sister takes prednisone."}) as response:
+        assert response.ok
+    model.override = lambda _: json.dumps({"answer": "In Porto.", "citations": [{"line": 1, "quote": "Porto"}]})
+
+    answer = await api.call("POST", path, {"question": "What about my sister?", **scope})
+
+    [prompt] = model.prompts
+    assert [word for word in ("Porto", "lupus", "Pumpkin", "prednisone") if word in prompt] == ["Porto"]
+    assert [each["session_id"] for each in answer["citations"]] == ["open"]
+
+
+async def test_a_question_in_a_session_that_opted_out_is_refused(api, model):
+    await api.say("diary", "My sister has lupus.", metadata={"learn": False})
+
+    problem = await api.call("POST", "/sessions/diary/answer", {"question": "What has she?"}, status=409)
+
+    assert (problem["code"], model.prompts) == ("learning_off", [])
+
+
 async def test_answer_from_empty_memory_calls_no_model(api, model):
     answer = await api.call("POST", "/users/nobody/answer", {"question": "Where do I live?"})
 

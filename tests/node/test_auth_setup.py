@@ -9,7 +9,7 @@ import pytest
 from engram.api.auth.key_format import generate_key
 from engram.events import KeyMade
 from engram.node import auth_setup as admission_module
-from engram.node.auth_setup import AuthSetup
+from engram.node.auth_setup import AuthSetup, find_own_machine
 from engram.node.storage import open_node_storage
 from engram.observability.metrics import Metrics
 from engram.settings.catalog import RaftTls
@@ -96,3 +96,17 @@ async def test_key_use_is_recorded_once_a_day_from_any_node(
 def index_after(index: int) -> int:
     """Return the entry after the one that made a key."""
     return index + 1
+
+
+@pytest.mark.parametrize(("host", "is_local"), [("127.0.0.1", True), ("[::1]", True), ("0.0.0.0", False), ("", False)])
+def test_only_a_port_that_is_published_on_loopback_opens_a_container(host: str, *, is_local: bool) -> None:
+    config = Config.from_env({"ENGRAM_PUBLISHED_HOST": host})
+
+    assert find_own_machine(config).is_published_locally == is_local
+
+
+def test_the_addresses_that_a_node_listens_on_are_its_own() -> None:
+    tls = {"ENGRAM_TLS_ADDR": "[2001:DB8:0::1]:3443", "ENGRAM_TLS_CERT": "tls.crt", "ENGRAM_TLS_KEY": "tls.key"}
+    config = Config.from_env({"ENGRAM_BIND_ADDR": "192.0.2.1:3000", **tls})
+
+    assert find_own_machine(config).bound_addresses == {"192.0.2.1", "2001:db8::1"}

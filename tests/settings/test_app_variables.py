@@ -15,6 +15,8 @@ APP = {
     "RUST_LOG": "tokio=trace",
     "EMBEDDING_MODEL": "all-MiniLM-L6-v2",
     "EMBEDDING_DIMENSION": "1536",
+    "OPENAI_API_KEY": "your key here",
+    "OPENAI_BASE_URL": "localhost:11434",
     "LANCE_DB_PATH": "/srv/app/vectors",
     "LANCEDB_PATH": "/srv/app/vectors",
     "OTEL_EXPORTER_OTLP_PROTOCOL": "grpc",
@@ -46,7 +48,9 @@ def test_a_variable_counts_when_it_is_passed_or_no_app_started_the_node(tmp_path
 
 def test_a_model_server_keeps_its_model_and_dimension(tmp_path: Path) -> None:
     server = {"OPENAI_BASE_URL": "http://127.0.0.1:11434/v1", "EMBEDDING_MODEL": "nomic", "EMBEDDING_DIMENSION": "768"}
-    config = local_config(tmp_path, server)
+    config, unasked = local_config(tmp_path, server, EMBEDDER="openai"), local_config(tmp_path, server)
+    assert (unasked.embedder, unasked.kept_server_dimension, unasked.warnings) == ("builtin", 768, ())
+    assert "set EMBEDDER=openai" in local_config(tmp_path, **server).warnings[0]
     assert (config.embedder, config.embedding_model, config.embedding_dimension) == ("openai", "nomic", 768)
     assert local_config(tmp_path, server, EMBEDDER="builtin").embedding_dimension == 256
 
@@ -73,7 +77,7 @@ def test_equal_values_match_however_they_are_spelled(tmp_path: Path) -> None:
 
 
 def test_secrets_are_compared_but_neither_stored_nor_shown(tmp_path: Path) -> None:
-    with publish_settings(local_config(tmp_path, {"OPENAI_API_KEY": "sk-first"})):
+    with publish_settings(local_config(tmp_path, {"OPENAI_API_KEY": "sk-first"}, EMBEDDER="openai")):
         assert "sk-first" not in (tmp_path / FILE_NAME).read_text()
         with pytest.raises(ConfigError, match="OPENAI_API_KEY") as raised:
             check_running_node_settings(local_config(tmp_path, OPENAI_API_KEY="sk-second"))

@@ -41,9 +41,7 @@ def test_paths_follow_the_data_directory_unless_they_are_set_themselves() -> Non
 
 
 def test_all_problems_are_reported_in_one_message() -> None:
-    reported = problems(
-        {"SHORT_TERM_COUNT": "0", "LOG_FORMAT": "xml", "ENGRAM_DATADIR": "x", "OPENAI_BASE_URL": "nowhere"}
-    )
+    reported = problems({"SHORT_TERM_COUNT": "0", "LOG_FORMAT": "xml", "ENGRAM_DATADIR": "x", "REDIS_URL": "nowhere"})
 
     assert len(reported) == 4
     assert "SHORT_TERM_COUNT is '0': it takes an integer from 1 to 100000" in reported
@@ -52,7 +50,7 @@ def test_all_problems_are_reported_in_one_message() -> None:
 
 
 def test_invalid_value_is_reported_once() -> None:
-    assert len(problems({"ENGRAM_ELECTION_MS": "soon", "EMBEDDING_DIMENSION": "wide", "EMBEDDER": "openia"})) == 3
+    assert len(problems({"ENGRAM_ELECTION_MS": "soon", "ENGRAM_AUTH": "no", "EMBEDDER": "openia"})) == 3
 
 
 def test_unknown_name_with_the_engram_prefix_is_rejected(subtests: pytest.Subtests) -> None:
@@ -211,7 +209,7 @@ def test_quotation_marks_around_a_value_do_not_count() -> None:
     config = Config.from_env(environ)
 
     assert (config.short_term_count, config.log_level, config.openai_api_key) == (7, "debug", SECRET)
-    assert "one end only" in problems({"EMBEDDING_MODEL": '"model'})[0]
+    assert "one end only" in problems({"SUMMARIZER_MODEL": '"model'})[0]
 
 
 def test_an_empty_value_counts_as_unset() -> None:
@@ -242,13 +240,41 @@ FREE_TEXT = {
 def test_every_typed_setting_rejects_invalid_values(subtests: pytest.Subtests) -> None:
     for name in [setting.name for setting in SETTINGS if setting.name not in FREE_TEXT]:
         with subtests.test(name=name):
-            assert any(name in problem for problem in problems({name: "\x01"}))
+            assert any(name in problem for problem in problems({"EMBEDDER": "openai", name: "\x01"}))
 
 
 class TestEmbedder:
-    def test_openai_key_or_base_url_selects_the_openai_embedder(self) -> None:
-        assert Config.from_env({"OPENAI_API_KEY": SECRET}).embedder == "openai"
-        assert Config.from_env({"OPENAI_BASE_URL": "http://127.0.0.1:8085/v1"}).embedder == "openai"
+    @pytest.mark.parametrize(
+        ("environ", "kept_dimension", "warnings"),
+        [
+            ({"OPENAI_API_KEY": SECRET}, 1536, 0),
+            ({"OPENAI_BASE_URL": "http://127.0.0.1:8085/v1"}, 1536, 0),
+            ({"OPENAI_API_KEY": SECRET, "EMBEDDING_MODEL": "text-embedding-3-large"}, 3072, 1),
+            ({"OPENAI_API_KEY": SECRET, "EMBEDDING_MODEL": "nomic", "EMBEDDING_DIMENSION": "768"}, 768, 1),
+            ({"OPENAI_API_KEY": SECRET, "EMBEDDING_MODEL": "nomic"}, None, 1),
+            ({"EMBEDDING_DIMENSION": "1536"}, None, 1),
+            ({"EMBEDDING_DIMENSION": "auto"}, None, 1),
+            ({"OPENAI_API_KEY": f"{SECRET} here"}, None, 1),
+            ({"OPENAI_API_KEY": SECRET, "OPENAI_BASE_URL": "localhost:11434"}, None, 1),
+        ],
+    )
+    def test_variables_of_other_programs_choose_no_server_and_stop_no_start(
+        self, environ: dict[str, str], kept_dimension: int | None, warnings: int
+    ) -> None:
+        config = Config.from_env(environ)
+
+        assert (config.embedder, config.embedding_dimension) == ("builtin", 256)
+        assert (config.summaries.summarizer, config.learning) == ("extractive", None)
+        assert (config.kept_server_dimension, len(config.warnings)) == (kept_dimension, warnings)
+        assert SECRET not in "".join(config.warnings)
+
+    def test_a_folder_with_a_pretrained_embedder_starts_beside_the_variables_of_a_server(self, tmp_path: Path) -> None:
+        folder = {"ENGRAM_DATA_DIR": str(tmp_path)}
+        Config.from_env({**folder, "EMBEDDER": "minilm"}).remember_models(is_new_folder=True)
+
+        config = Config.from_env({**folder, "OPENAI_API_KEY": SECRET, "EMBEDDING_DIMENSION": "1536"})
+
+        assert (config.embedder, config.embedding_dimension, config.kept_server_dimension) == ("minilm", 384, None)
 
     def test_builtin_embedder_can_be_chosen_despite_an_openai_key(self) -> None:
         assert Config.from_env({"OPENAI_API_KEY": SECRET, "EMBEDDER": "builtin"}).embedder == "builtin"
@@ -257,20 +283,20 @@ class TestEmbedder:
         assert problems({"EMBEDDER": "openai"}) == ["EMBEDDER is 'openai': it needs OPENAI_API_KEY or OPENAI_BASE_URL"]
 
     def test_dimension_defaults_to_that_of_the_model(self) -> None:
-        large = {"OPENAI_API_KEY": SECRET, "EMBEDDING_MODEL": "text-embedding-3-large"}
+        large = {"EMBEDDER": "openai", "OPENAI_API_KEY": SECRET, "EMBEDDING_MODEL": "text-embedding-3-large"}
 
-        assert Config.from_env({"OPENAI_API_KEY": SECRET}).embedding_dimension == 1536
+        assert Config.from_env({**large, "EMBEDDING_MODEL": ""}).embedding_dimension == 1536
         assert Config.from_env(large).embedding_dimension == 3072
         assert Config.from_env({**large, "EMBEDDING_DIMENSION": "1024"}).embedding_dimension == 1024
 
     def test_unknown_model_needs_a_dimension(self) -> None:
-        unknown = {"OPENAI_BASE_URL": "http://localhost:1", "EMBEDDING_MODEL": "all-MiniLM-L6-v2"}
+        unknown = {"EMBEDDER": "openai", "OPENAI_BASE_URL": "http://localhost:1", "EMBEDDING_MODEL": "all-MiniLM-L6-v2"}
 
         assert problems(unknown) == ["EMBEDDING_DIMENSION must be set: the dimension of 'all-MiniLM-L6-v2' is unknown"]
         assert Config.from_env({**unknown, "EMBEDDING_DIMENSION": "384"}).embedding_dimension == 384
 
     def test_builtin_embedder_has_a_fixed_dimension(self) -> None:
-        assert "256 dimensions" in problems({"EMBEDDING_DIMENSION": "1536"})[0]
+        assert "256 dimensions" in problems({"EMBEDDER": "builtin", "EMBEDDING_DIMENSION": "1536"})[0]
 
     def test_minilm_is_chosen_by_name_and_has_a_fixed_dimension(self) -> None:
         config = Config.from_env({"EMBEDDER": "minilm", "OPENAI_API_KEY": SECRET})
@@ -313,7 +339,13 @@ class TestSecrets:
         assert config.openai_api_key == SECRET
 
     def test_errors_contain_no_secret(self) -> None:
-        reported = problems({"OPENAI_BASE_URL": f"ftp://user:{SECRET}@host", "REDIS_URL": f"http://:{SECRET}@host"})
+        reported = problems(
+            {
+                "SUMMARIZER": "openai",
+                "OPENAI_BASE_URL": f"ftp://user:{SECRET}@host",
+                "REDIS_URL": f"http://:{SECRET}@host",
+            }
+        )
 
         assert len(reported) == 2
         assert SECRET not in "".join(reported)
@@ -321,7 +353,7 @@ class TestSecrets:
     def test_key_invalid_in_a_header_is_rejected_without_showing_it(self, subtests: pytest.Subtests) -> None:
         for junk in ["é", "\x7f", " two words", "\ttab"]:
             with subtests.test(junk=junk):
-                (message,) = problems({"OPENAI_API_KEY": f"{SECRET}{junk}end"})
+                (message,) = problems({"EMBEDDER": "openai", "OPENAI_API_KEY": f"{SECRET}{junk}end"})
 
                 assert "OPENAI_API_KEY is malformed (its value is not shown)" in message
                 assert SECRET not in message
@@ -329,7 +361,7 @@ class TestSecrets:
     def test_invalid_base_url_is_rejected_without_showing_it(self, subtests: pytest.Subtests) -> None:
         for address in ["http://[::1", "http://host:99999/v1", f"http://host:{SECRET}/v1", "http://a b"]:
             with subtests.test(address=address):
-                (message,) = problems({"OPENAI_BASE_URL": address, "EMBEDDER": "builtin"})
+                (message,) = problems({"OPENAI_BASE_URL": address, "EMBEDDER": "openai"})
 
                 assert "OPENAI_BASE_URL is malformed (its value is not shown)" in message
                 assert SECRET not in message
@@ -740,7 +772,7 @@ class TestDotenv:
 def test_a_query_in_a_servers_address_is_an_error_where_it_is_used() -> None:
     url = f"https://mine.openai.azure.com/openai/deployments/x?api-version=2024-10-21&key={SECRET}"
 
-    [embedder] = problems({"OPENAI_BASE_URL": url})
+    [embedder] = problems({"EMBEDDER": "openai", "OPENAI_BASE_URL": url})
     [summarizer] = problems({"SUMMARIZER": "openai", "SUMMARIZER_BASE_URL": url})
 
     assert embedder.startswith("OPENAI_BASE_URL has a query")

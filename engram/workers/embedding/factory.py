@@ -2,7 +2,7 @@
 
 import asyncio
 from collections import Counter
-from collections.abc import Collection
+from collections.abc import Callable, Collection
 from pathlib import Path
 from typing import Final
 
@@ -63,8 +63,15 @@ class EmbedderFactory:
         override: EmbedderOverride | None,
         clock: Clock,
         pretrained: PrefixedModel | None = None,
+        *,
+        kept_space: EmbeddingSpace | None = None,
+        on_server_used: Callable[[EmbedderSpec], None] = lambda _: None,
     ) -> None:
+        """`kept_space` is that of a server which only stored vectors choose. `on_server_used` is called once for each server's model."""
         self._folder = folder
+        self._kept_space = kept_space
+        self._on_server_used = on_server_used
+        self._used_servers: set[EmbedderSpec] = set()
         self._server = server
         self._settings = settings
         self._clock = clock
@@ -113,7 +120,7 @@ class EmbedderFactory:
             await embedder.load_client()
 
     async def _create_in_thread(self, spec: EmbedderSpec, tries_max: int) -> AnyEmbedder:
-        return await asyncio.to_thread(
+        embedder = await asyncio.to_thread(
             factory.create_embedder,
             spec,
             self._server,
@@ -122,6 +129,10 @@ class EmbedderFactory:
             failures=self.failures,
             pretrained=self.pretrained,
         )
+        if spec.kind == "openai" and spec not in self._used_servers:
+            self._used_servers.add(spec)
+            self._on_server_used(spec)
+        return embedder
 
     def remember_base_url(self, spec: EmbedderSpec) -> None:
         """Store the server of a model, for later embedders of it."""
@@ -129,6 +140,12 @@ class EmbedderFactory:
         self._base_urls.pop(space, None)
         if spec.base_url is not None:
             self._base_urls[space] = spec.base_url
+
+    async def save_adopted(self, space: EmbeddingSpace) -> None:
+        """Like `save_override`, for the space of the log's vectors. A kept server is not stored: it must go with its last vector."""
+        await self.save_override(
+            self._settings if space == self._kept_space and space not in self._base_urls else space
+        )
 
     async def save_override(self, space: EmbeddingSpace) -> None:
         """Store durably that the embedder of `space` is in use; if it is the configured one, remove the override.

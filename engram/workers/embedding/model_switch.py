@@ -151,8 +151,8 @@ class EmbedderSwitcher:
             if embedder is None:
                 self._publish_embedders()
                 return False
-            await self._factory.save_override(space)
-            _log.info("the cluster changes to another embedder", extra=space._asdict())
+            await self._factory.save_adopted(space)
+            _log.info("the log has the vectors of another embedder, which is used from now on", extra=space._asdict())
             await self._set_target(embedder)
             return True
 

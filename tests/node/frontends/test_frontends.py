@@ -166,6 +166,13 @@ def test_keep_alive_connections_are_spread_evenly(server: ServerProcess, early: 
     assert sorted(spread.values()) == [4, 4]
 
 
+def test_a_frontend_of_a_node_without_keys_serves_no_other_machine(clients: Sequence[Client]) -> None:
+    """The header stands for another address, which not every machine has."""
+    refused = clients[0].request("GET", "/sessions", Engram_Remote_Sender="1")
+
+    assert (refused.status, b"serves only its own machine" in refused.body) == (401, True)
+
+
 def test_acknowledged_write_is_visible_on_the_other_frontend(clients: Sequence[Client]) -> None:
     for number in range(60):
         writer, reader = clients[number % 2], clients[(number + 1) % 2]
