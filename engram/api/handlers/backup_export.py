@@ -102,11 +102,13 @@ async def get_export(context: QueryContext[ExportQuery]) -> StreamReply:
 
 
 async def _stream_while_authorized(context: RequestContext, parts: AsyncGenerator[bytes]) -> AsyncGenerator[bytes]:
-    """Yield the parts of a backup or an export; abort when the key expires or is revoked."""
+    """Yield the parts of a backup or an export; abort when the request's right ends."""
     async with aclosing(parts):
         async for part in parts:
-            if not context.node.authenticator.is_still_valid(context.access):
-                raise UnauthenticatedError("the key expired or was revoked during the copy")
+            if not context.is_still_authorized:
+                raise UnauthenticatedError(
+                    "the key expired or was revoked during the copy, or the node got its first one"
+                )
             yield part
 
 

@@ -10,7 +10,7 @@ from typing import Annotated, Final
 import msgspec
 from msgspec import Meta, Struct
 
-from engram.api.auth.login import build_cookie_header, client_address
+from engram.api.auth.login import build_cookie_header, client_address, extract_cookie_tokens
 from engram.api.http.errors import UnknownPathError
 from engram.api.http.responses import Reply
 from engram.api.request_context import RequestContext
@@ -76,7 +76,9 @@ async def log_in(context: RequestContext) -> Reply:
 
 async def log_out(context: RequestContext) -> Reply:
     """Delete the login cookie."""
-    return Reply(headers=build_cookie_header(context.request, "", context.node.authenticator.cluster_tag()))
+    headers = build_cookie_header(context.request, "", context.node.authenticator.cluster_tag())
+    context.node.streams.end_login(extract_cookie_tokens(context.request.headers, context.request.method))
+    return Reply(headers=headers)
 
 
 ROUTES: Sequence[Route] = (

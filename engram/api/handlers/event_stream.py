@@ -8,9 +8,10 @@ import re
 from collections.abc import AsyncGenerator, Sequence
 from typing import NamedTuple
 
+from engram.api.auth.login import extract_cookie_tokens
 from engram.api.handler_services import HandlerServices
 from engram.api.handlers.event_history import EventsQuery, build_event_filter, events_page_reply, latest_events_reply
-from engram.api.http.open_streams import ENDLESS_STREAM_KEY
+from engram.api.http.open_streams import ENDLESS_STREAM_KEY, OpenStream
 from engram.api.http.responses import HandlerResult, StreamReply
 from engram.api.http.validation_errors import quote_text
 from engram.api.memory.events import EventFilter
@@ -96,11 +97,11 @@ async def _generate_stream(
     context: RequestContext, event_filter: EventFilter, resume_position: StreamPosition
 ) -> AsyncGenerator[bytes]:
     node = context.node
-    with node.streams.track_stream():
+    with node.streams.track_stream(extract_cookie_tokens(context.request.headers, context.request.method)) as stream:
         context.request[ENDLESS_STREAM_KEY] = True
         yield _RETRY_PREAMBLE
         idle_polls, reached = 0, resume_position.up_to
-        while not _should_end_stream(context):
+        while not _should_end_stream(context, stream):
             if context.applied_index <= reached:
                 idle_polls += await _wait_for_next_entry(node, reached)
                 if idle_polls >= node.streams.polls_per_heartbeat:
@@ -109,7 +110,8 @@ async def _generate_stream(
                 continue
             part, reached = await _read_next_events(context, event_filter, reached, resume_position)
             idle_polls = 0
-            yield part
+            if not _should_end_stream(context, stream):  # the right may have ended during the read
+                yield part
 
 
 async def _read_next_events(
@@ -147,10 +149,10 @@ async def _wait_for_next_entry(node: HandlerServices, reached: int) -> int:
     return 0
 
 
-def _should_end_stream(context: RequestContext) -> bool:
+def _should_end_stream(context: RequestContext, stream: OpenStream) -> bool:
     transport = context.request.transport
     is_disconnected = transport is None or transport.is_closing()
-    return is_disconnected or context.should_end_stream
+    return is_disconnected or context.node.streams.is_ending or stream.is_logged_out or not context.is_still_authorized
 
 
 ROUTES: Sequence[Route] = (

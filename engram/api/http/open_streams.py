@@ -1,7 +1,8 @@
-"""Counts and limits the open event streams, and ends them at shutdown."""
+"""Counts and limits the open event streams, and ends them at shutdown or at a logout."""
 
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from contextlib import contextmanager
+from dataclasses import dataclass
 
 from aiohttp import web
 
@@ -20,6 +21,15 @@ HEARTBEAT_S = 15.0
 """Some proxies close a connection that is silent for longer."""
 
 
+@dataclass(eq=False, slots=True)
+class OpenStream:
+    """One stream."""
+
+    login_tokens: frozenset[str]
+    """The tokens in the cookies of its request."""
+    is_logged_out: bool = False
+
+
 class OpenStreams:
     """Counts the streams of a node."""
 
@@ -31,27 +41,33 @@ class OpenStreams:
         self.is_ending = False
         """Set: every stream ends as soon as it has sent what it holds."""
         self._limit = limit
-        self._open_count = 0
+        self._open: set[OpenStream] = set()
 
     @property
     def count(self) -> int:
         """How many are open."""
-        return self._open_count
+        return len(self._open)
 
     @contextmanager
-    def track_stream(self) -> Iterator[None]:
+    def track_stream(self, login_tokens: Collection[str] = ()) -> Iterator[OpenStream]:
         """Count one more stream while the context is entered.
 
         Raises:
             OverloadedError: The limit is reached.
         """
-        if self._open_count >= self._limit:
-            raise OverloadedError(f"{self._open_count} streams of events are open; the limit is {self._limit}")
-        self._open_count += 1
+        if self.count >= self._limit:
+            raise OverloadedError(f"{self.count} streams of events are open; the limit is {self._limit}")
+        stream = OpenStream(frozenset(login_tokens))
+        self._open.add(stream)
         try:
-            yield
+            yield stream
         finally:
-            self._open_count -= 1
+            self._open.remove(stream)
+
+    def end_login(self, login_tokens: Collection[str]) -> None:
+        """End the streams that were opened with one of these tokens: a logout only deletes the cookie, and other tabs stay open."""
+        for stream in self._open:
+            stream.is_logged_out |= not stream.login_tokens.isdisjoint(login_tokens)
 
     def end_all(self) -> None:
         """End all streams; new ones end at once."""

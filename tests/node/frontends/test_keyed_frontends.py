@@ -104,6 +104,19 @@ def test_requests_without_a_valid_key_are_refused(node: Node, clients: Sequence[
     assert [response.status for response in request_each(clients, "GET", "/sessions", X_API_Key=key)] == [401, 401]
 
 
+def test_a_revoked_key_ends_its_stream_through_a_frontend(node: Node, clients: Sequence[Client]) -> None:
+    reader, writer = clients
+    key_id, key = node.make_key(["read"])
+    reader.connection.request("GET", "/events", headers={"Accept": "text/event-stream", "X-API-Key": key})
+    stream = reader.connection.getresponse()
+    assert stream.readline() == b"retry: 1000\n"
+
+    writer.request("DELETE", f"/keys/{key_id}", **as_operator())
+    writer.request("POST", "/sessions/streamed/messages", {"role": "user", "content": "afterwards"}, **as_operator())
+
+    assert b"afterwards" not in stream.read()
+
+
 def test_tenant_sees_only_its_own_memory_on_every_frontend(node: Node, clients: Sequence[Client]) -> None:
     with closing(Client(node.server.port)) as client:
         assert client.request("PUT", "/tenants/acme", **as_operator()).status == 200
