@@ -31,7 +31,10 @@ const DEFAULT_URL = "http://127.0.0.1:3000";
 const OWNER_OPTIONS = [...OWNER_IDS, "metadata"];
 
 export interface EngramOptions {
-  /** The URL of a node, or of several nodes of a cluster. Defaults to ENGRAM_URL (comma-separated), then http://127.0.0.1:3000. */
+  /**
+   * The URL of a node, or of several nodes of a cluster. Defaults to ENGRAM_URL (comma-separated), then http://127.0.0.1:3000.
+   * For a node that Python or the hooks started, give the address of its console, which has its key.
+   */
   url?: string | URL | readonly string[];
   /** Defaults to ENGRAM_KEY. A function is called for each request, for tokens that expire. */
   key?: string | (() => string | Promise<string>);
@@ -69,9 +72,12 @@ export class Engram {
     const options = parseClientOptions(first, second);
     const { consistency = "local", seesOwnWrites = true } = options;
     const url = options.url ?? (readEnv("ENGRAM_URL") || DEFAULT_URL);
+    const addresses = (typeof url === "string" || url instanceof URL ? String(url).split(",") : toArray("url", url))
+      .map((each) => String(each).trim().split("#key="));
+    const folderKey = addresses.find(([, key]) => key)?.[1];
     this.#transport = new Transport({
-      urls: typeof url === "string" || url instanceof URL ? String(url).split(",") : toArray("url", url),
-      headers: createHeaderProvider(options.key || readEnv("ENGRAM_KEY"), options.tenant, options.headers),
+      urls: addresses.map(([address]) => address!),
+      headers: createHeaderProvider(options.key || readEnv("ENGRAM_KEY"), options.tenant, options.headers, folderKey),
       readHeaders: consistency === "local" ? {} : { "Engram-Consistency": consistency },
       timeoutMs: options.timeoutMs ?? 30_000,
       seesOwnWrites,

@@ -12,19 +12,22 @@ const PER_REQUEST_HEADERS = [
   "transfer-encoding",
 ];
 
-/** Return a function that builds the headers for each request. */
+/** Return a function that builds the headers for each request. `folderKey` is that of a node that a program started. */
 export function createHeaderProvider(
   key: string | (() => string | Promise<string>) | undefined,
   tenant: string | undefined,
   extra: Readonly<Record<string, string>> = {},
+  folderKey?: string,
 ): () => Promise<Record<string, string>> {
   if (typeof key === "string") key = checkWord("key", key.trim()); // a key from a file ends with a line break
   const reserved = [
     ...PER_REQUEST_HEADERS,
     ...(key ? ["authorization"] : []),
+    ...(folderKey ? ["x-api-key"] : []),
     ...(tenant === undefined ? [] : ["engram-tenant"]),
   ];
   const fixed = checkExtraHeaders(extra, reserved);
+  if (folderKey) fixed["X-API-Key"] = checkWord("the key in url", folderKey);
   if (tenant !== undefined) fixed["Engram-Tenant"] = checkWord("tenant", tenant);
   return async () => {
     const currentKey = typeof key === "function" ? checkWord("key", await key()) : key;

@@ -41,7 +41,7 @@ const ERRORS_BY_STATUS: Record<number, typeof EngramError> = {
   500: EngramError,
 };
 
-/** Replaces the node's own message, which is about HTTP headers. */
+/** Replaces the node's own message, which is about HTTP headers. Other refusals of a request without a key name other cures. */
 const MISSING_KEY_MESSAGE = "this node asks for a key: give the client `key`, or set ENGRAM_KEY; `engram key make` makes one";
 
 const EXCERPT_CHARACTERS_MAX = 80;
@@ -75,7 +75,8 @@ export function errorFromResponse(
   const problem = parseProblem(text);
   if (!problem) return foreignResponseError(node, status, text);
   const ErrorClass = ERRORS_BY_STATUS[status] ?? (status < 500 ? InvalidError : UnavailableError);
-  const detail = status === 401 && !hadKey ? MISSING_KEY_MESSAGE : problem.detail;
+  const lacksKey = status === 401 && !hadKey && problem.detail.startsWith("this node requires a key");
+  const detail = lacksKey ? MISSING_KEY_MESSAGE : problem.detail;
   return new ErrorClass(detail, { code: problem.code, status, requestId: problem.request_id });
 }
 

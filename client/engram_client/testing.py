@@ -19,8 +19,8 @@ from engram_client.synchronous.user import User
 
 @pytest.fixture(scope="session")
 def engram_node() -> Iterator[str]:
-    """The URL of a node that runs for the whole test run; its data is deleted at the end."""
-    node = LocalNode(None, {})
+    """The URL of a node that runs for the whole test run; its data is deleted at the end. Tests reach it by that alone, without a key."""
+    node = LocalNode(None, {}, has_key=False)
     yield node.ensure_started("")
     node.close()
 

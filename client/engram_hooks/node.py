@@ -7,6 +7,7 @@ from urllib.parse import quote
 
 from engram_hooks.clock import monotonic_s
 from engram_hooks.files import HookError
+from engram_hooks.folder_key import KEY_HEADER, format_console_url, split_console_url
 from engram_hooks.http_request import send_request
 from engram_hooks.local_node import wait_for_address
 from engram_hooks.turns import Json
@@ -36,9 +37,15 @@ class Node:
     """One node, or several of a cluster. No request waits beyond `deadline_s`, a time of the monotonic clock."""
 
     def __init__(self, urls: list[str], deadline_s: float) -> None:
-        self.urls = urls
+        self._folder_keys = {url.rstrip("/"): key for url, key in map(split_console_url, urls)}
+        self.urls = list(self._folder_keys)
         self.deadline_s = deadline_s
         self.has_answered = False
+
+    @property
+    def console_urls(self) -> list[str]:
+        """The addresses of the consoles. That of a local node has its key, so errors name `urls`."""
+        return [format_console_url(url, key) for url, key in self._folder_keys.items()]
 
     def request(self, method: str, path: str, body: Json | None = None) -> Any:
         """Return the JSON that the first node answers which is reachable and, for a write, leads.
@@ -50,7 +57,7 @@ class Node:
         failures = []
         for url in self.urls:
             try:
-                status, answer = self._send(url + path, method, body)
+                status, answer = self._send(url, path, method, body)
             except (OSError, ValueError) as error:
                 failures.append(f"no usable answer from {url}: {error}")
                 continue
@@ -76,14 +83,18 @@ class Node:
             return sum(self.store(session_id, owner, [each]) for each in messages) if len(messages) > 1 else 0
         return sum(each["status"] == "created" for each in answer["messages"])
 
-    def _send(self, url: str, method: str, body: Json | None) -> tuple[int, Any]:
+    def _send(self, url: str, path: str, method: str, body: Json | None) -> tuple[int, Any]:
         headers = {"Content-Type": "application/json", "User-Agent": "engram-hooks"}
         if key := os.environ.get("ENGRAM_KEY", "").strip():
             if not (key.isascii() and key.isprintable()):
                 raise HookError(f"ENGRAM_KEY has {len(key)} characters; it takes printable ASCII")
             headers["Authorization"] = f"Bearer {key}"
+        if folder_key := self._folder_keys[url]:
+            if not (folder_key.isascii() and folder_key.isalnum()):
+                raise HookError(f"the key after {url} has {len(folder_key)} characters; it takes letters and digits")
+            headers[KEY_HEADER] = folder_key
         data = b"" if body is None else json.dumps(body).encode()
-        response = send_request(method, url, headers, data, max(self.deadline_s - monotonic_s(), 0.001))
+        response = send_request(method, url + path, headers, data, max(self.deadline_s - monotonic_s(), 0.001))
         if not response.is_json and response.status < _REDIRECTS_START:
             raise ValueError("the response is not JSON")
         return response.status, json.loads(response.body) if response.is_json else {}

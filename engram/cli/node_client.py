@@ -17,7 +17,7 @@ import aiohttp
 import msgspec
 from yarl import URL
 
-from engram.api.auth.authenticator import KEY_HEADER, TENANT_HEADER
+from engram.api.auth.authenticator import FOLDER_KEY_MESSAGE, KEY_HEADER, TENANT_HEADER
 from engram.api.http.common_schemas import Problem
 from engram.api.http.request_age import AGE_HEADER
 from engram.errors import ConfigError, EngramError, NoLeaderError
@@ -50,6 +50,7 @@ _UNKNOWN_AUTHORITY_CODES = frozenset({2, 7, 18, 19, 20, 21})
 
 
 _headers: ContextVar[Mapping[str, str]] = ContextVar("headers", default={})  # noqa: B039 - nobody changes it
+_folder_keys: ContextVar[Mapping[str, str]] = ContextVar("folder_keys", default={})  # noqa: B039 - nobody changes it
 _started_s: ContextVar[float | None] = ContextVar("started_s", default=None)
 
 
@@ -127,6 +128,12 @@ def set_credentials(key: str | None, tenant: str | None, host: str | None = None
     """
     headers = {KEY_HEADER: key, TENANT_HEADER: tenant, "Host": host}
     _headers.set({name: value for name, value in headers.items() if value})
+
+
+def set_folder_key(url: str, key: str) -> None:
+    """Send the key of a node that a program started with every request to `url`, besides the command's own key. It may be empty."""
+    if key:
+        _folder_keys.set({**_folder_keys.get(), url: key})
 
 
 def mark_command_start() -> None:
@@ -275,7 +282,9 @@ class NodeClient:
         except msgspec.MsgspecError:
             return RefusedError(f"the server at {url} is not an engram node (status {status})", status)
         text = problem.detail
-        if problem.code == "unauthenticated" and current_api_key() is None and not self._has_own_key:
+        if problem.code == "unauthenticated" and problem.detail == FOLDER_KEY_MESSAGE:
+            text += "; --key-file takes that file, and --url that address"
+        elif problem.code == "unauthenticated" and current_api_key() is None and not self._has_own_key:
             # The node's own text is about headers.
             text = "this node requires a key: set ENGRAM_KEY, or name a file with --key-file"
         return RefusedError(f"{text} ({problem.code})", status, problem.code, problem.detail, problem.reason)
@@ -307,10 +316,11 @@ async def open_client(
     has_tls, has_own_key = url.startswith("https:"), headers is not None
     connector = aiohttp.TCPConnector(ssl=_build_ssl_context() if has_tls else True, force_close=not keep_alive)
     timeout = aiohttp.ClientTimeout(total=None, connect=CONNECT_TIMEOUT_S, sock_read=timeout_s)
+    headers = _headers.get() if headers is None else headers
+    if folder_key := _folder_keys.get().get(url):
+        headers = {**headers, "Authorization": f"Bearer {folder_key}"}
     try:
-        async with aiohttp.ClientSession(
-            timeout=timeout, connector=connector, headers=headers if has_own_key else _headers.get()
-        ) as session:
+        async with aiohttp.ClientSession(timeout=timeout, connector=connector, headers=headers) as session:
             yield NodeClient(session, url, url_option=url_option, names_path=names_path, has_own_key=has_own_key)
     finally:
         if has_tls:  # aiohttp does not wait for the TLS shutdown, and a loop that ends before it fails

@@ -6,7 +6,7 @@
 * `auth_setup`, `certificates` and `tracing` set up authentication, TLS and traces from the settings.
 * `frontends` runs extra HTTP processes. The node's main process stays the only writer.
 * `feeds_main` and `long_text_process` are the entry points of two more child processes.
-* `address_file` and `settings_file` publish the node's address and settings to programs on the same machine.
+* `address_file`, `folder_key` and `settings_file` publish the node's address, key and settings to programs on the same machine.
 * `event_loop` monitors the event loop, and `lost_log_recovery` recovers from a lost log.
 
 A part that fails stops the whole node, and every part resumes from stored state after a restart.

@@ -15,6 +15,14 @@ def remove_stale_address(folder: Path) -> None:
     remove_files(folder / FILE_NAME)
 
 
+def read_address(folder: Path) -> str:
+    """Return the address of the node that serves a folder, or served it until it was killed; empty if there is none."""
+    try:
+        return (folder / FILE_NAME).read_text(encoding="ascii").strip()
+    except OSError, UnicodeDecodeError:
+        return ""
+
+
 def publish_address(folder: Path, url: str) -> AbstractContextManager[None]:
     """Keep the address of a node in its data folder while it serves."""
     return publish_file(folder / FILE_NAME, f"{url}\n")

@@ -22,6 +22,9 @@ from engram.settings.parsers import EXPECTED_PATH_MESSAGE
 TYPO_SIMILARITY_MIN = 0.85
 """How close a name in `.env` must be to one of ours before it is taken for a typo: 1 is equal."""
 
+FOLDER_KEY_VARIABLE: Final = "FOLDER_ENGRAM_KEY"
+"""No setting: a program that starts a node passes its key in this."""
+
 GIVEN_NAMES_VARIABLE: Final = "SETTINGS_GIVEN"
 """Variable with the names, separated by commas, that an app set for the node that it starts. A typo in one of them is an error."""
 
@@ -65,6 +68,7 @@ class EnvironmentReader:
         self.problems: list[str] = []
         self.warnings: list[str] = []
         self.is_started_by_app = GIVEN_NAMES_VARIABLE in environ
+        self.folder_key = environ.get(FOLDER_KEY_VARIABLE) or None
         self.given_names = tuple(name for name in environ.get(GIVEN_NAMES_VARIABLE, "").split(",") if name)
         """The names that the app passed to the node."""
         self._dotenv, self._dotenv_values = dotenv, self._read_dotenv(dotenv)

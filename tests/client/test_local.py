@@ -202,10 +202,12 @@ def test_the_console_address_starts_the_node_that_later_calls_use(tmp_path: Path
         url = engram.console_url
         engram.user("ann").add("Hi")
 
-        assert url == f"{address(tmp_path)}/"
-        assert repr(engram) == f"<Engram folder={str(tmp_path)!r} console_url={url!r}>"
+        assert url == f"{address(tmp_path)}/#key={(tmp_path / 'local-key').read_text().strip()}"
+        assert repr(engram) == f"<Engram folder={str(tmp_path)!r} url='{address(tmp_path)}/'>"
         assert "<title>" in httpx2.get(url, trust_env=False).text
-        assert httpx2.get(f"{url}users/ann", trust_env=False).status_code == 200
+        with Engram(url, key="the-key-of-another-node") as by_address:
+            assert by_address.user("ann").view().counts.messages == 1
+            assert by_address.console_url == url
 
 
 @pytest.mark.node

@@ -7,9 +7,7 @@ from contextlib import suppress
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
-from urllib.parse import urljoin
 
-import httpx2
 import pytest
 
 from engram.inference.pretrained.sentence_model import MINILM
@@ -125,7 +123,7 @@ def test_a_program_starts_a_node_with_a_folder_and_a_setting(tmp_path: Path, mon
     with run_fragment("client.md", "Engram.local", Engram=Engram)["engram"] as engram:
         engram.user("ann").add("My boat is called Otter.")
 
-        assert "minilm" in httpx2.get(urljoin(engram.console_url, "/ready")).text.lower()
+        assert "minilm" in str(engram.ready()).lower()
     assert any((tmp_path / "memory").iterdir())
 
 

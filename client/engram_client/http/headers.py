@@ -6,6 +6,7 @@ from typing import Final
 
 from engram_client.errors import InvalidError
 from engram_client.version import __version__
+from engram_hooks.folder_key import KEY_HEADER
 
 _NAME_PATTERN: Final = re.compile(r"[-!#$%&'*+.^_`|~0-9A-Za-z]+")
 _VALUE_PATTERN: Final = re.compile(r"[!-~]([ -~]*[!-~])?")
@@ -23,7 +24,9 @@ _PER_REQUEST_HEADERS: Final = frozenset(
 )
 
 
-def build_headers(key: str | None, tenant: str | None, extra: Mapping[str, str]) -> dict[str, str]:
+def build_headers(
+    key: str | None, tenant: str | None, extra: Mapping[str, str], folder_key: str = ""
+) -> dict[str, str]:
     """Return the client's own headers together with `extra`, which may replace `User-Agent`.
 
     Raises:
@@ -32,6 +35,8 @@ def build_headers(key: str | None, tenant: str | None, extra: Mapping[str, str])
     own = {"Accept-Encoding": "identity"}
     if key is not None:
         own["Authorization"] = f"Bearer {_check_word('key', key.strip())}"
+    if folder_key:
+        own[KEY_HEADER] = _check_word("the key in url", folder_key)
     if tenant is not None:
         own["Engram-Tenant"] = _check_word("tenant", tenant)
     if not isinstance(extra, Mapping):

@@ -7,6 +7,7 @@ from typing import Final
 from urllib.parse import urlsplit
 
 from engram_client.errors import InvalidError
+from engram_hooks.folder_key import split_console_url
 
 LOOPBACK: Final = frozenset({"localhost", "127.0.0.1", "::1"})
 
@@ -120,6 +121,12 @@ def _is_loopback(url: str) -> bool:
     except ValueError:
         return host == "localhost" or host.endswith(".localhost")
     return address.is_loopback or address.is_unspecified
+
+
+def split_node_urls(urls: str | Sequence[str]) -> tuple[list[str], str]:
+    """Return the URLs of a list or of a text with commas, and the key that the address of a local node has; that may be empty."""
+    pairs = [split_console_url(url) for url in (urls.split(",") if isinstance(urls, str) else urls)]
+    return [url for url, _ in pairs], next((key for _, key in pairs if key), "")
 
 
 def check_node_url(url: str) -> str:

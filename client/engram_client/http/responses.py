@@ -36,7 +36,8 @@ INSUFFICIENT_STORAGE = 507
 QUOTED_CHARACTERS_MAX = 80
 
 MISSING_KEY_MESSAGE = "this node asks for a key: give the client `key`, or set ENGRAM_KEY; `engram key make` makes one"
-"""Replaces the node's own message, which is about HTTP headers."""
+"""Replaces the node's own message, which is about HTTP headers. Other refusals of a request without a key name other cures."""
+_NODES_MISSING_KEY_PREFIX = "this node requires a key"
 
 _ERRORS_BY_STATUS: Mapping[int, type[EngramError]] = {
     UNAUTHORIZED: DeniedError,
@@ -66,7 +67,8 @@ def error_from_response(response: httpx2.Response) -> EngramError:
     problem = parse_problem(response)
     if problem is None:
         return foreign_response_error(response)
-    if response.status_code == UNAUTHORIZED and "Authorization" not in response.request.headers:
+    had_key = "Authorization" in response.request.headers
+    if response.status_code == UNAUTHORIZED and not had_key and problem.detail.startswith(_NODES_MISSING_KEY_PREFIX):
         problem = msgspec.structs.replace(problem, detail=MISSING_KEY_MESSAGE)
     error_type = _ERRORS_BY_STATUS.get(
         response.status_code, InvalidError if response.status_code < INTERNAL_ERROR else UnavailableError

@@ -123,7 +123,7 @@ def _parse_address(value: str) -> tuple[str, int]:
 
 def _find_hooks_node() -> str:
     try:
-        return ",".join(wait_for_node().urls)
+        return ",".join(wait_for_node().console_urls)
     except HookError as error:
         raise UnavailableError(str(error)) from None
 

@@ -21,7 +21,7 @@ from engram_client.http.call import (
     make_page_reader,
 )
 from engram_client.http.headers import build_headers
-from engram_client.http.node_pool import strip_credentials
+from engram_client.http.node_pool import split_node_urls, strip_credentials
 from engram_client.http.tls import Verify
 from engram_client.identifiers import new_id
 from engram_client.local import LocalNode, SettingValue
@@ -61,6 +61,7 @@ from engram_client.wire import (
     SessionView,
     UserList,
 )
+from engram_hooks.folder_key import format_console_url, split_console_url
 
 DEFAULT_URL: Final = "http://127.0.0.1:3000"
 
@@ -105,7 +106,7 @@ class Engram:
         headers: Mapping[str, str] | None = None,
         redact: bool = False,
     ) -> None:
-        """`url`: the address of a node, or those of several of a cluster; else ENGRAM_URL, with commas; else 127.0.0.1:3000.
+        """`url`: a node's address or `console_url`, or those of several of a cluster; else ENGRAM_URL, with commas; else 127.0.0.1:3000.
 
         `key`: else ENGRAM_KEY. `consistency`: "linearizable" also sees what others wrote on other nodes a moment ago.
         `sees_own_writes`: reads see what this client wrote and read before, on every node. `verify`: the certificate authorities
@@ -120,9 +121,10 @@ class Engram:
         key = key or os.environ.get("ENGRAM_KEY")
         if timeout_s <= 0:
             raise InvalidError(f"timeout_s is {timeout_s}; it takes seconds, more than 0")
+        addresses, self._folder_key = split_node_urls(urls)
         self._transport = Transport(
-            urls.split(",") if isinstance(urls, str) else urls,
-            headers=build_headers(key, tenant, headers or {}),
+            addresses,
+            headers=build_headers(key, tenant, headers or {}, self._folder_key),
             read_headers={} if consistency == "local" else {"Engram-Consistency": consistency},
             timeout_s=timeout_s,
             sees_own_writes=sees_own_writes,
@@ -164,19 +166,23 @@ class Engram:
     def console_url(self) -> str:
         """The address of the console in a browser. A local node is started for it, which blocks until it serves.
 
+        The address of a local node has its key, so keep it as private as the folder.
+
         Raises:
             UnavailableError: The local node does not start.
         """
         local = self._transport.local_node
-        url = self._transport.urls[0] if local is None else local.ensure_started("")
-        return f"{strip_credentials(url)}/"
+        if local is None:
+            return format_console_url(strip_credentials(self._transport.urls[0]), self._folder_key)
+        return format_console_url(local.ensure_started(""), local.key)
 
     def __repr__(self) -> str:
         local = self._transport.local_node
         folder = "" if local is None else f" folder={str(local.folder)!r}"
-        state = (
-            f"console_url={self.console_url!r}" if self._transport.urls else "(starts at the first call or console_url)"
-        )
+        state = "(starts at the first call or console_url)"
+        if self._transport.urls:
+            url, key = split_console_url(self.console_url)  # a repr gets into logs
+            state = f"{'url' if key else 'console_url'}={url!r}"
         return f"<{type(self).__name__}{folder} {state}>"
 
     if not TYPE_CHECKING:  # type checkers would accept any attribute

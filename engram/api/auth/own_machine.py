@@ -19,6 +19,8 @@ class OwnMachine(msgspec.Struct, frozen=True, kw_only=True):
     """The IP addresses that the node listens on. A node that listens on only one is reached from it, and never from loopback."""
     is_published_locally: bool = False
     """Whether it is a container whose port is published on its host's loopback. Requests then come from a gateway's address."""
+    folder_key_digest: bytes | None = None
+    """The SHA-256 of the key in the folder of a node that a program started. Senders then need it, too: they may be other accounts."""
 
     def has_sent(self, request: web.BaseRequest) -> bool:
         """Return whether a request came from this machine."""

@@ -99,10 +99,10 @@ class Home:
         return int((self.folder / "node.lock").read_text())
 
     def wait_for_node(self) -> str:
-        """Return the address of the node that a hook has started."""
+        """Return the address of the node that a hook has started, with its key."""
         address = self.folder / "data" / "address"
         wait_until(address.exists)
-        return address.read_text().strip()
+        return f"{address.read_text().strip()}/#key={address.with_name('local-key').read_text().strip()}"
 
     def is_node_running(self) -> bool:
         with contextlib.suppress(FileNotFoundError, NotADirectoryError), (self.folder / "node.lock").open() as lock:

@@ -6,6 +6,7 @@ import socket
 import subprocess
 import sys
 import threading
+import urllib.error
 import urllib.request
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -250,7 +251,11 @@ def test_secrets_and_private_parts_reach_no_file_and_no_query(home: Home) -> Non
     home.turn("b", shop, "1", prompt, f"Greetings to {PRIVATE}.")
     home.turn("b", shop, "2", PROMPT, f"I used ghp_{SECRET}.")
 
-    with urllib.request.urlopen(f"{url}/recalls") as response:
+    address, _, key = url.partition("#key=")
+    with pytest.raises(urllib.error.HTTPError, match="401") as refusal:
+        urllib.request.urlopen(f"{address}recalls")
+    refusal.value.close()
+    with urllib.request.urlopen(urllib.request.Request(f"{address}recalls", headers={"X-API-Key": key})) as response:
         queries = response.read().decode()
     assert ("tonight" in queries, SECRET in queries, PRIVATE in queries) == (True, False, False)
     assert home.list_stored(url)[-1] == "I used [secret]."
@@ -337,7 +342,7 @@ def test_the_hosts_settings_do_not_reach_the_node(home: Home) -> None:
     home.turn("a", home.path, "1", PROMPT, ANSWER)
     status = home.command("status").stdout
 
-    assert f"console: {home.wait_for_node()}/\nwaiting messages: 0\nlast error: none" in status
+    assert f"console: {home.wait_for_node()}\nwaiting messages: 0\nlast error: none" in status
     assert psutil.Process(home.node_pid).environ().keys().isdisjoint({"PATH", *settings})
     with Engram(home.wait_for_node()) as engram:
         assert engram.session(f"claude-{home.path.name}-a").view().pending.embedding == 0

@@ -37,6 +37,14 @@ export async function logIn(key, tenant) {
   if (!tenant && me.rights.includes("operator")) localStorage.setItem(TENANT_STORAGE_KEY, "default");
 }
 
+/** Log in with the key in the address of a node that a program started, and take the key out of the address and the history. */
+export async function logInFromAddress() {
+  const key = /^#key=(.+)/.exec(location.hash)?.[1];
+  if (!key) return;
+  history.replaceState(null, "", "#/");
+  await request(["console", "login"], { method: "POST", body: { key } }).catch(() => {}); // else the login form says what is needed
+}
+
 export async function logOut() {
   await request(["console", "logout"], { method: "POST" });
   localStorage.removeItem(TENANT_STORAGE_KEY);
