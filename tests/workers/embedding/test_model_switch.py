@@ -82,6 +82,8 @@ class Around(EmbedderFactory, ActiveEmbedders):
     async def save_override(self, space: EmbeddingSpace) -> None:
         self.noted.append(space)
 
+    save_adopted = save_override
+
     async def close(self, embedder: Embedder) -> None:
         self.closed.append(embedder_space(embedder))
 
