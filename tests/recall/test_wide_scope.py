@@ -352,7 +352,7 @@ async def test_a_search_is_degraded_while_lancedb_is_far_behind(
     assert (await service.search())["degraded"]
 
 
-async def test_the_same_words_of_different_users_are_no_repeats_but_those_of_the_assistant_are(
+async def test_the_same_words_of_different_users_are_no_repeats_nor_are_the_replies_to_them(
     service: Service,
 ) -> None:
     for number in range(4):
@@ -362,7 +362,7 @@ async def test_the_same_words_of_different_users_are_no_repeats_but_those_of_the
     response = await service.search(query="boat", repeats=False, top_k=8, filter={"eq": {"metadata.new": True}})
 
     assert sorted((hit["role"], hit.get("times", 1)) for hit in response["results"]) == [
-        ("assistant", 4),
+        *[("assistant", 1)] * 4,
         *[("user", 1)] * 4,
     ]
 

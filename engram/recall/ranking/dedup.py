@@ -1,6 +1,6 @@
 """Deduplication: repeats of a message take one place in a ranking, as the latest of them, with their number. Pure.
 
-Repeats have the same speaker and the same words (`shapes` of a row); if there are many, the numbers in them may differ: "build 4031
+Repeats have the same user, the same speaker and the same words (`shapes` of a row); if there are many, the numbers in them may differ: "build 4031
 passed". Those with a number of the query, "which rides cost $49?", repeat only each other (`rank.distinguish_shapes`). A context
 then adds the others (`selection/repeats.py`).
 """
@@ -99,6 +99,16 @@ def distinguish_shapes_by_numbers(
     for term, slot in numbers.items():
         distinct[said.rows[said.slots == slot]] ^= np.uint32(term >> NUMBERS_BITS << NUMBERS_BITS)
     return distinct
+
+
+def distinguish_shapes_by_user(shapes: Uint32s, rows: ScopeFrame, users: Sequence[int]) -> Uint32s:
+    """Return shapes by which a row repeats only those of its own user. `users` number the user of each session, if there are several.
+
+    Apply this last: where the shapes of two rows of a session are combined, their user would cancel out.
+    """
+    if not users:
+        return shapes
+    return (shapes ^ np.array(users, np.uint32).repeat(rows.sizes) << NUMBERS_BITS).astype(np.uint32)
 
 
 def is_log_entry_like(rows: ScopeFrame, row: int, other: int) -> bool:

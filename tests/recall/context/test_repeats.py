@@ -190,3 +190,26 @@ def test_a_short_reply_repeats_only_those_to_the_same_question(user, is_same_que
 
     assert "keine Ahnung" in prompt["text"]
     assert ("keine Ahnung (one of 6" in prompt["text"]) == is_same_question
+
+
+@pytest.mark.parametrize(
+    ("question", "text"),
+    [("When did I say keine Ahnung?", "keine Ahnung"), ("What did you say about calle?", "calle mean")],
+)
+def test_an_agents_context_folds_nothing_across_users(user, question, text):
+    agent = f"tutor-of-{user.user_id}"
+    turns = [
+        ("user", "Quiz me on a word of Spanish."),
+        ("assistant", "What does calle mean?"),
+        ("user", "keine Ahnung"),
+    ]
+    for number in range(6):
+        owner = {"user_id": f"{user.user_id}-{number}", "agent_id": agent}
+        messages = [{"role": role, "content": content} for role, content in turns]
+        messages += [{"role": "user", "content": trip} for trip in TRIPS[20 * number : 20 * number + 20]]
+        user.call("POST", f"/sessions/{agent}-{number}/messages", {"messages": messages, "session": owner})
+
+    context = user.call("POST", "/context", {"agent_id": agent, "query": question, "long_term_top_k": 2})
+
+    assert text in context["context"]
+    assert "similar messages" not in context["context"]
