@@ -23,8 +23,7 @@ from engram_hooks.node import wait_for_node
 from engram_hooks.scope import find_repository, get_user, is_turned_off
 
 try:
-    from mcp.server.transport_security import TransportSecuritySettings
-
+    from engram_client.mcp.http_server import serve_http
     from engram_client.mcp.server import build_server
 except ModuleNotFoundError as error:
     raise SystemExit(
@@ -32,7 +31,6 @@ except ModuleNotFoundError as error:
         "pip install 'engram-py[mcp]', or uv tool install 'engram-py[mcp]'"
     ) from None
 
-LOOPBACK: Final = ("127.0.0.1", "localhost", "[::1]")
 PORT_MAX: Final = 65_535
 
 EPILOG: Final = """\
@@ -77,7 +75,7 @@ def _build_parser() -> argparse.ArgumentParser:
         metavar="FOLDER",
         help="use the node that serves this folder, and start it if none does; needs engram-server; ENGRAM_URL is ignored",
     )
-    # Over HTTP there is no authentication, so anybody could read the folder.
+    # Over HTTP, everybody who has the address could read the folder.
     access = parser.add_mutually_exclusive_group()
     access.add_argument(
         "--files",
@@ -91,7 +89,7 @@ def _build_parser() -> argparse.ArgumentParser:
         nargs="?",
         const=("127.0.0.1", 3001),
         metavar="HOST:PORT",
-        help="serve Streamable HTTP at /mcp; without a value on 127.0.0.1:3001",
+        help="serve Streamable HTTP, and print the address, which has a key; without a value on 127.0.0.1:3001",
     )
     parser.add_argument(
         "--allow-host",
@@ -164,23 +162,7 @@ async def _serve(options: argparse.Namespace) -> None:
             await server.run_stdio_async()
             return
         host, port = options.http
-        sys.stderr.write(f"engram-mcp serves http://{host}:{port}/mcp\n")
-        await server.run_streamable_http_async(
-            host=host,
-            port=port,
-            stateless_http=True,
-            json_response=True,
-            transport_security=_build_host_allowlist(options.allow_host),
-        )
-
-
-def _build_host_allowlist(names: Sequence[str]) -> TransportSecuritySettings:
-    """Accept only these host names, with any port, against DNS rebinding: else any website could send requests through the browser."""
-    hosts = [each for name in (*LOOPBACK, *names) for each in (name, f"{name}:*")]
-    return TransportSecuritySettings(
-        allowed_hosts=hosts,
-        allowed_origins=[f"{scheme}://{host}" for scheme in ("http", "https") for host in hosts],
-    )
+        await serve_http(server, host, port, options.allow_host)
 
 
 if __name__ == "__main__":
