@@ -123,6 +123,12 @@ TEAM_CHAT: Final[Sequence[Json]] = (
 )  # fmt: skip
 """A team's chat, in which Bob writes between a private message and its reply. To 0.7.0, `reply_to` was a field like any other."""
 
+
+def list_team_chat(release: int) -> list[Json]:
+    """Return `TEAM_CHAT` as a release takes it. Those after 0.8.0 refuse a `reply_to` that is no id."""
+    return [{**each, "reply_to": "d2"} if each["id"] == "d3" and release > 10 else each for each in TEAM_CHAT]
+
+
 LEASE: Final = "# Rent\nThe rent is 900 euros.\n# Pets\nCats are allowed. Dogs need written consent."
 LUGGAGE_RULES: Final = "<h1>Skis</h1><p>Skis travel free of charge.</p><h1>Prams</h1><p>Prams must be folded.</p>"
 
@@ -526,7 +532,7 @@ async def write_recall_model_files(folder: Path, target: Path, release: int) -> 
     pack(folder / "data", target / "recall_model.tar.xz")
 
 
-async def write_team_files(folder: Path, target: Path) -> None:
+async def write_team_files(folder: Path, target: Path, release: int) -> None:
     """Write the files of a node with `TEAM_CHAT`, and a summary of its first three messages.
 
     No response is recorded: 0.7.0 showed the replies to private messages to the whole team, which later versions must not repeat.
@@ -534,7 +540,7 @@ async def write_team_files(folder: Path, target: Path) -> None:
 
     async def write_chat(client: StoryClient) -> None:
         path = "/sessions/apollo-channel/messages"
-        for message in TEAM_CHAT:
+        for message in list_team_chat(release):
             await client("POST", path, {"messages": [message], "session": {"user_id": "apollo"}})
             if message["id"] == "b2":
                 await summarize(client, "apollo-channel")
@@ -562,7 +568,7 @@ async def main(target: Path, release: int) -> None:
         if release > 5:
             await write_recall_model_files(Path(scratch) / "recall_model", target, release)
         if release > 8:
-            await write_team_files(Path(scratch) / "team", target)
+            await write_team_files(Path(scratch) / "team", target, release)
 
 
 if __name__ == "__main__":

@@ -15,7 +15,7 @@ from tests.cli.conftest import Run
 from tests.cli.data_folder import DataFolder
 from tests.golden.released_digests import compute_released_digests
 from tests.golden.releases import KEEP_VERSIONS, RELEASES, Stored, list_releases_since
-from tests.golden.story import KEYED_ERASURES, SEARCHES, TEAM_CHAT, StoryClient
+from tests.golden.story import KEYED_ERASURES, SEARCHES, StoryClient, list_team_chat, write_team_files
 from tests.server_process import ServerProcess, find_free_port
 
 pytestmark = pytest.mark.node
@@ -178,7 +178,13 @@ async def test_the_released_chat_of_a_team_keeps_each_reply_to_as_it_was_sent(co
             listed = await StoryClient(http)("GET", "/sessions/apollo-channel/messages")
 
     links = {each["id"]: each.get("original", {}).get("reply_to") for each in listed["messages"]}
-    assert links == {each["id"]: each.get("reply_to") for each in TEAM_CHAT}
+    assert links == {each["id"]: each.get("reply_to") for each in list_team_chat(RELEASES.index(commit))}
+
+
+async def test_the_next_release_can_record_the_chat_of_a_team(tmp_path: Path) -> None:
+    await write_team_files(tmp_path / "node", tmp_path, len(RELEASES))
+
+    assert (tmp_path / "team.tar.xz").is_file()
 
 
 @pytest.mark.parametrize("commit", list_releases_since("5c627735"))
