@@ -492,6 +492,18 @@ export interface MessageView {
   private?: boolean;
   /** The id of the message that it answers, which may be unknown or erased. */
   reply_to?: string | null;
+  /** With include=exchange. */
+  exchange?: ExchangeView;
+}
+
+/** The replies that belong to a message, and its privacy. */
+export interface ExchangeView {
+  /** The ids of the answers, tool calls and results, oldest first; one may answer others, too. */
+  replies: Array<string>;
+  /** False: only the next 2000 messages were searched for replies, and more follow. */
+  is_complete: boolean;
+  /** The message is marked as private, or belongs to one that is, or was until it was erased. */
+  is_private: boolean;
 }
 
 /** A page of messages. */
@@ -1810,6 +1822,10 @@ export interface DocumentHitView {
   ttl_s?: number;
   /** With a query: about 1 for the query's own text, under 0.3 for most unrelated documents. */
   score?: number;
+  /** The user who owns its namespace. */
+  user_id?: string | null;
+  /** The agent that owns its namespace. */
+  agent_id?: string | null;
 }
 
 /** A page of namespaces, in order. */

@@ -524,6 +524,19 @@ class MessageView(Result, frozen=True, kw_only=True, omit_defaults=True):
     """The app marked it as private."""
     reply_to: str | None = None
     """The id of the message that it answers, which may be unknown or erased."""
+    exchange: "ExchangeView | None" = None
+    """With include=exchange."""
+
+
+class ExchangeView(Result, frozen=True, kw_only=True, omit_defaults=True):
+    """The replies that belong to a message, and its privacy."""
+
+    replies: list[str] = []
+    """The ids of the answers, tool calls and results, oldest first; one may answer others, too."""
+    is_complete: bool
+    """False: only the next 2000 messages were searched for replies, and more follow."""
+    is_private: bool
+    """The message is marked as private, or belongs to one that is, or was until it was erased."""
 
 
 class MessageList(Result, frozen=True, kw_only=True, omit_defaults=True):
@@ -1858,6 +1871,10 @@ class DocumentHitView(Result, frozen=True, kw_only=True, omit_defaults=True):
     """`expires_in_s` of the last put or touch."""
     score: float | None = None
     """With a query: about 1 for the query's own text, under 0.3 for most unrelated documents."""
+    user_id: str | None = None
+    """The user who owns its namespace."""
+    agent_id: str | None = None
+    """The agent that owns its namespace."""
 
     def __str__(self) -> str:
         return display.document_as_text(self)

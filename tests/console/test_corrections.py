@@ -272,6 +272,7 @@ def test_a_document_is_found_and_forgotten(page: Page, node: ServerProcess) -> N
     call_api(node, "PUT", "/users/edda/core-memory", {"fact": "Owns an oboe."})
     documents = open_screen(page, "#/search?q=oboe").get_by_role("list", name="Documents")
     expect(documents.locator("li")).to_have_count(1)
+    expect(documents).to_contain_text("of edda")
     check_looks(page, "search-all-kinds")
 
     expect(open_screen(page, "#/search?q=zzqxv").locator("main .empty")).to_contain_text("Nothing found.")

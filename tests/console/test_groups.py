@@ -9,6 +9,7 @@ pytest.importorskip("playwright", reason="NOT CHECKED: the console in a browser;
 
 from playwright.sync_api import Locator, Page, expect
 
+from engram.projections.primary.message_exchange import REPLY_DISTANCE_MAX
 from tests.console.looking import call_api, check_looks, open_screen
 from tests.server_process import ServerProcess, find_free_port
 
@@ -92,6 +93,55 @@ def test_a_correction_keeps_the_speaker_and_the_link(page: Page, node: ServerPro
     expect(page.get_by_role("dialog")).to_have_count(0)
     last = list_messages(node, team)[-1]
     assert (last["content"], last["name"], last["reply_to"]) == ("In the shed.", "Skipper", "q")
+
+
+@pytest.mark.parametrize("steps", [0, 60])
+def test_a_reply_is_offered_though_a_colleague_wrote_before_it(
+    page: Page, node: ServerProcess, team: str, steps: int
+) -> None:
+    progress = [{"role": "assistant", "content": "Wait."}] * steps
+    later = [
+        {"id": "next", "role": "user", "content": "And lunch?"},
+        {"id": "noon", "role": "assistant", "content": "Noon."},
+    ]
+    add(node, team, QUESTION, REMARK, *progress, REPLY | {"reply_to": None}, *later)
+    open_screen(page, f"#/search?q=boat&user={team}").get_by_role("button", name="Forget: Where is").click()
+    expect(page.get_by_role("dialog")).to_contain_text("At the lake.")
+    page.get_by_label("Also forget the assistant's reply").check()
+
+    page.get_by_role("dialog").get_by_role("button", name="Forget").click()
+
+    expect(page.get_by_role("dialog")).to_have_count(0)
+    assert [each["id"] for each in list_messages(node, team)] == ["remark", "next", "noon"]
+
+
+def test_the_dialog_says_that_a_long_session_was_not_searched_to_its_end(
+    page: Page, node: ServerProcess, team: str
+) -> None:
+    add(node, team, QUESTION, REPLY)
+    for _ in range(REPLY_DISTANCE_MAX // 100):
+        add(node, team, *[{"role": "user", "content": "Hm."}] * 100)
+
+    open_screen(page, f"#/search?q=boat&user={team}").get_by_role("button", name="Forget: Where is").click()
+
+    expect(page.get_by_role("dialog")).to_contain_text("Replies that came much later")
+
+
+def test_the_same_reply_to_several_users_is_a_hit_of_each(page: Page, node: ServerProcess, team: str) -> None:
+    users = [f"{team}-{letter}" for letter in "abcd"]
+    for user in users:
+        add(
+            node,
+            user,
+            {"role": "user", "content": "Hello."},
+            {"role": "assistant", "content": "Your zeppelin is booked."},
+        )
+
+    hits = open_screen(page, "#/search?q=zeppelin").locator("a.hit.assistant", has_text="zeppelin")
+
+    for user in users:
+        expect(hits.filter(has_text=f"of {user}")).to_have_count(1)
+    check_looks(page, "search-owners")
 
 
 def test_a_question_is_forgotten_with_its_own_replies_only(page: Page, node: ServerProcess, team: str) -> None:

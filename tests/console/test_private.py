@@ -89,20 +89,19 @@ def test_a_correction_is_as_private_as_the_old_message(
     assert is_correction_private(node, user) == is_private
 
 
-@pytest.mark.parametrize("is_declined", [False, True])
-def test_the_reply_to_an_erased_message_is_corrected_as_private_unless_declined(
-    page: Page, node: ServerProcess, user: str, *, is_declined: bool
+@pytest.mark.parametrize("is_private", [False, True])
+def test_the_reply_to_an_erased_message_is_corrected_as_private_only_if_that_was(
+    page: Page, node: ServerProcess, user: str, *, is_private: bool
 ) -> None:
-    add(node, user, ORDINARY, PRIVATE, REPLY, ORDINARY)
+    add(node, user, ORDINARY, PRIVATE | {"private": is_private}, REPLY, ORDINARY)
     call_api(node, "DELETE", f"/sessions/{user}/messages/private")
     dialog = open_correction(page, user, REPLY["content"])
-    if is_declined:
-        dialog.get_by_label("Store it as private").uncheck()
-        check_looks(page, "correct-private")
+    expect(dialog.get_by_text("It stays private.")).to_have_count(int(is_private))
+    check_looks(page, f"correct-private-{is_private}")
 
     save(dialog)
 
-    assert is_correction_private(node, user) != is_declined
+    assert is_correction_private(node, user) == is_private
 
 
 @pytest.mark.parametrize(

@@ -94,6 +94,8 @@ class DocumentHitView(DocumentView, kw_only=True, omit_defaults=True):
         ]
         | UnsetType
     ) = UNSET
+    user_id: Annotated[Id, Meta(description="the user who owns its namespace")] | None = None
+    agent_id: Annotated[Id, Meta(description="the agent that owns its namespace")] | None = None
 
 
 class DocumentFilter(Struct, kw_only=True, forbid_unknown_fields=True):

@@ -9,6 +9,7 @@ from engram.api.http.common_schemas import Id, NextCursor
 from engram.api.schemas.resources import Count, LogIndex, NewMessage, PrivateMark, ReplyLink
 from engram.events import MetadataValue, Role
 from engram.limits import BATCH_MESSAGES_MAX
+from engram.projections.primary.message_exchange import REPLY_DISTANCE_MAX
 from engram.projections.primary.rows import EmbeddingStatus
 
 
@@ -71,6 +72,25 @@ class RewindDone(Struct, kw_only=True):
     messages: Annotated[list[MessageDone], Meta(description="one result per message of `replacement`")]
 
 
+class ExchangeView(Struct, kw_only=True):
+    """The replies that belong to a message, and its privacy."""
+
+    replies: Annotated[
+        list[Id],
+        Meta(description="the ids of the answers, tool calls and results, oldest first; one may answer others, too"),
+    ]
+    is_complete: Annotated[
+        bool,
+        Meta(
+            description=f"false: only the next {REPLY_DISTANCE_MAX} messages were searched for replies, and more follow"
+        ),
+    ]
+    is_private: Annotated[
+        bool,
+        Meta(description="the message is marked as private, or belongs to one that is, or was until it was erased"),
+    ]
+
+
 class MessageView(Struct, kw_only=True, omit_defaults=True):
     """A message."""
 
@@ -99,6 +119,7 @@ class MessageView(Struct, kw_only=True, omit_defaults=True):
     reply_to: (
         Annotated[str, Meta(description="the id of the message that it answers, which may be unknown or erased")] | None
     ) = None
+    exchange: Annotated[ExchangeView, Meta(description="with include=exchange")] | UnsetType = UNSET
 
 
 class MessageList(Struct, kw_only=True):

@@ -278,6 +278,8 @@ export interface DocumentHitView {
   expires_at?: string;
   ttl_s?: number;
   score?: number;
+  user_id?: string | null;
+  agent_id?: string | null;
 }
 
 export interface DocumentName {
@@ -442,6 +444,12 @@ export interface EventView {
   expected_index?: number;
   last_index?: number;
   user_digest?: string;
+}
+
+export interface ExchangeView {
+  replies: string[];
+  is_complete: boolean;
+  is_private: boolean;
 }
 
 export interface ExcludedMessage {
@@ -947,6 +955,7 @@ export interface MessageView {
   original?: unknown;
   private?: boolean;
   reply_to?: string | null;
+  exchange?: ExchangeView;
 }
 
 export interface MessagesDone {

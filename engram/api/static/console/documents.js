@@ -45,6 +45,7 @@ export function getDocumentText({ value }) {
  */
 export function renderDocumentRow(document, excerpt = userText(truncate(getDocumentText(document), EXCERPT_LENGTH))) {
   const { namespace, key, value, updated_at: updatedAt } = document;
+  const ownerId = document.user_id ?? document.agent_id;
   const formatJson = () => JSON.stringify(value, null, 2);
   const forget = () => request(["documents", namespace.join("."), key], { method: "DELETE" });
   const json = h("pre", {});
@@ -58,7 +59,13 @@ export function renderDocumentRow(document, excerpt = userText(truncate(getDocum
         "summary",
         {},
         excerpt,
-        h("small", {}, userText(`${namespace.join(".")} / ${key}`), `, ${formatDate(updatedAt)}`),
+        h(
+          "small",
+          {},
+          userText(`${namespace.join(".")} / ${key}`),
+          ownerId && [", of ", userText(ownerId)],
+          `, ${formatDate(updatedAt)}`,
+        ),
       ),
       json,
     ),

@@ -3,10 +3,8 @@
 
 import { ApiError, request, requestPages } from "./api.js";
 import { formatStatement } from "./format.js";
-import { fetchPrivacy, isPlainText } from "./private_messages.js";
 
-/** @import { EdgeView, FactList, Item, KnowledgeView, MessageList, MessageView, NoteList } from "./answers.d.ts" */
-/** @import { Privacy } from "./private_messages.js" */
+/** @import { EdgeView, FactList, Item, KnowledgeView, MessageView, NoteList } from "./answers.d.ts" */
 
 /**
  * @typedef {object} Editable
@@ -17,17 +15,21 @@ import { fetchPrivacy, isPlainText } from "./private_messages.js";
  * @property {string} [correctionHint]
  * @property {string} [messageId]
  * @property {() => Promise<unknown>} forget
- * @property {() => Promise<Privacy>} [fetchPrivacy]
- * @property {(text: string, isPrivate: boolean) => Promise<unknown>} [correct]
- * @property {{ ids: string[], text: string, forget: () => Promise<unknown> }} [reply] The assistant's turn after it.
+ * @property {boolean} [isPrivate]
+ * @property {(text: string) => Promise<unknown>} [correct]
+ * @property {{ ids: string[], text: string, forget: () => Promise<unknown> }} [reply] The replies that belong to it.
+ * @property {boolean} [mayHaveLateReplies] The node has not searched the whole session for them.
  */
 
-const REPLY_MESSAGES_MAX = 50;
+/** A browser fails requests if too many wait at once. */
+const PARALLEL_DELETES_MAX = 50;
 const ERASED_HINT = "The old text is erased.";
 
 /** @param {string[][]} paths */
-function deleteAll(...paths) {
-  return Promise.all(paths.map((path) => request(path, { method: "DELETE" })));
+async function deleteAll(...paths) {
+  while (paths.length) {
+    await Promise.all(paths.splice(0, PARALLEL_DELETES_MAX).map((path) => request(path, { method: "DELETE" })));
+  }
 }
 
 /** Return an id that makes a repeated write harmless. `crypto.randomUUID` is missing on pages without HTTPS. */
@@ -70,16 +72,14 @@ export function findItemLoader(section, { id, session_id: session }, user) {
  */
 export async function loadMessage(session, id) {
   const path = ["sessions", session, "messages"];
-  const [message, { messages: later }] = await Promise.all([
-    /** @type {Promise<MessageView>} */ (request([...path, id])),
-    /** @type {Promise<MessageList>} */ (request(path, { parameters: { after: id, limit: REPLY_MESSAGES_MAX } })),
-  ]);
-  const { role, name, timestamp, metadata, data, reply_to } = message;
+  const message = /** @type {Required<MessageView>} */ (
+    await request([...path, id], { parameters: { include: "exchange" } })
+  );
+  const { role, name, timestamp, metadata, data, reply_to, exchange } = message;
   const replacement = { id: generateId(), role, name, timestamp, metadata, data, reply_to };
-  const turn = role === "user" ? selectReplies(message, later) : [];
   const forget = () => deleteAll([...path, id]);
-  async function correct(/** @type {string} */ content, /** @type {boolean} */ isPrivate) {
-    const body = { ...replacement, content, private: isPrivate || undefined };
+  async function correct(/** @type {string} */ content) {
+    const body = { ...replacement, content, private: exchange.is_private || undefined };
     await request(path, { method: "POST", body });
     await forget();
   }
@@ -89,30 +89,34 @@ export async function loadMessage(session, id) {
     messageId: id,
     correctionHint: `${ERASED_HINT} The new message keeps its date, and moves to the end of its session.`,
     forget,
-    fetchPrivacy: () => fetchPrivacy(session, message),
+    isPrivate: exchange.is_private,
     correct: isPlainText(message) ? correct : undefined, // else calls or files are lost
-    reply: !turn.length ? undefined : {
-      ids: turn.map((next) => next.id),
-      text: turn.findLast((next) => next.role === "assistant" && next.content)?.content ?? "",
-      forget: () => deleteAll(...turn.map((next) => [...path, next.id])),
-    },
+    reply: role === "user" ? await loadReply(path, exchange.replies) : undefined,
+    mayHaveLateReplies: role === "user" && !exchange.is_complete,
   };
 }
 
 /**
- * Return the replies that link to a question, and those right after it that link to no other.
- *
- * @param {MessageView} question
- * @param {MessageView[]} later
+ * @param {string[]} path Of the session's messages.
+ * @param {string[]} ids
+ * @returns {Promise<Editable["reply"]>}
  */
-function selectReplies({ id, reply_to: thread }, later) {
-  let isNext = true;
-  return later.filter(({ role, original, reply_to: link }) => {
-    const isReply = role === "assistant" || role === "tool" ||
-      Object(original).content?.at?.(-1)?.type === "tool_result";
-    isNext &&= isReply && [undefined, id, thread].includes(link);
-    return isNext || (isReply && link === id);
-  });
+async function loadReply(path, ids) {
+  const lastId = ids.at(-1);
+  if (lastId === undefined) return undefined;
+  const { content } = /** @type {MessageView} */ (await request([...path, lastId]));
+  return { ids, text: content, forget: () => deleteAll(...ids.map((id) => [...path, id])) };
+}
+
+/**
+ * Return whether a message has no tool call, and no parts but text.
+ *
+ * @param {MessageView} message
+ */
+function isPlainText({ role, original }) {
+  const { content, tool_calls: calls, function_call: call, type = "message" } = Object(original);
+  const hasOtherParts = Array.isArray(content) && content.some((part) => !/text$/.test(part?.type));
+  return role !== "tool" && type === "message" && !calls?.length && !call && !hasOtherParts;
 }
 
 /**

@@ -8,7 +8,6 @@ import { linkWithChanges, parseRoute } from "./router.js";
 import { formatCount, truncate } from "./format.js";
 
 /** @import { Editable } from "./editables.js" */
-/** @import { Privacy } from "./private_messages.js" */
 /** @typedef {() => Promise<Editable>} Loader */
 
 /**
@@ -52,10 +51,8 @@ export function renderCorrectIcon(text, load) {
  */
 async function openDialog(action, load) {
   let memory;
-  let privacy;
   try {
     memory = await load();
-    if (action === "Correct" && memory.correct) privacy = await memory.fetchPrivacy?.();
   } catch (error) {
     if (!(error instanceof ApiError)) throw error;
     return showToast(`That did not work: ${error.message}`);
@@ -64,7 +61,7 @@ async function openDialog(action, load) {
   if (action === "Correct" && !memory.correct) return showToast(`This ${memory.noun} can only be forgotten`);
   const title = `${action} this ${memory.noun}${action === "Forget" ? "?" : ""}`;
   const dialog = h("dialog", { class: "memory", "aria-label": title, onclose: () => dialog.remove() });
-  setChildren(dialog, [h("h2", {}, title), renderForm(memory, action === "Correct", privacy, () => dialog.close())]);
+  setChildren(dialog, [h("h2", {}, title), renderForm(memory, action === "Correct", () => dialog.close())]);
   addEventListener("hashchange", () => dialog.close(), { once: true });
   document.body.append(dialog);
   dialog.showModal();
@@ -73,14 +70,12 @@ async function openDialog(action, load) {
 /**
  * @param {Editable} memory
  * @param {boolean} isCorrection
- * @param {Privacy | undefined} privacy
  * @param {() => void} close
  */
-function renderForm(memory, isCorrection, privacy, close) {
+function renderForm(memory, isCorrection, close) {
   const input = h("textarea", { rows: 4, required: true, dir: "auto" }, memory.text);
   const original = input.value; // a textarea normalizes line breaks
   const withReply = h("input", { type: "checkbox" });
-  const keepPrivate = h("input", { type: "checkbox", checked: privacy === "private" || privacy === "unknown" });
   const status = h("p", {});
   const submit = h("button", { class: isCorrection ? "primary" : "danger" }, isCorrection ? "Save" : "Forget");
   async function onsubmit() {
@@ -88,7 +83,7 @@ function renderForm(memory, isCorrection, privacy, close) {
     if (isUnchanged && !withReply.checked) return close();
     submit.disabled = true;
     try {
-      if (!isUnchanged) await (isCorrection ? memory.correct?.(input.value, keepPrivate.checked) : memory.forget());
+      if (!isUnchanged) await (isCorrection ? memory.correct?.(input.value) : memory.forget());
       if (withReply.checked) await memory.reply?.forget();
     } catch (error) {
       submit.disabled = false;
@@ -109,19 +104,13 @@ function renderForm(memory, isCorrection, privacy, close) {
       "p",
       { class: "sub" },
       isCorrection ? memory.correctionHint : "It is erased from all nodes. This cannot be undone.",
-      privacy === "private" && " It stays private.",
+      isCorrection && memory.isPrivate && " It stays private.",
+      memory.mayHaveLateReplies && " Replies that came much later in this long session are not offered here.",
     ),
-    privacy === "unknown" && renderPrivacyOffer(keepPrivate),
     memory.reply && renderReplyOffer(memory.reply, withReply),
     status,
     h("p", { class: "buttons" }, h("button", { type: "button", onclick: close }, "Cancel"), submit),
   );
-}
-
-/** @param {HTMLInputElement} checkbox */
-function renderPrivacyOffer(checkbox) {
-  const reason = h("small", {}, "It may answer a private message.");
-  return h("label", { class: "reply" }, checkbox, h("span", {}, "Store it as private", reason));
 }
 
 /**
