@@ -54,7 +54,8 @@ class MessageDraft(NamedTuple):
     data: str | None = None
     original: str | None = None
     utc_offset_min: int | None = None
-    private: bool = False
+    private: bool | None = None
+    """None: the client did not say."""
 
 
 class MessageVectors(NamedTuple):
@@ -301,7 +302,7 @@ def _build_message_appended(tenant: str, session_id: str, draft: MessageDraft, a
         data=draft.data,
         original=draft.original,
         utc_offset_min=draft.utc_offset_min,
-        private=draft.private,
+        private=bool(draft.private),
         lists=lists,
     )
     check_message(event)

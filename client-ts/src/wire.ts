@@ -488,7 +488,7 @@ export interface MessageView {
    * `timestamp`, `metadata`, `data` and `private`.
    */
   original?: unknown;
-  /** The app marked it as private. */
+  /** The app marked it as private, or it repeats or replaces a private message. */
   private?: boolean;
   /** The id of the message that it answers, which may be unknown or erased. */
   reply_to?: string | null;
@@ -518,7 +518,10 @@ export interface MessageList {
 export interface Rewind {
   /** The id of the message; all later ones are erased. */
   to: string;
-  /** If given, that message is erased too, and these are added, with new ids; they may be of a chat API. */
+  /**
+   * If given, that message is erased too, and these are added, with new ids; they may be of a chat API. In place of
+   * a private message, each is private unless it has `private: false`.
+   */
   replacement?: Array<NewMessage> | null;
 }
 
@@ -1483,7 +1486,7 @@ export interface HitView {
   times?: number;
   /** With `explain`: the reasons for its rank. */
   explain?: HitExplained | null;
-  /** The app marked the message as private. */
+  /** The message is marked as private. */
   private?: boolean;
   /** For a tool's result: the call that it answers, without secrets. */
   call?: string | null;
@@ -1647,7 +1650,7 @@ export interface EventView {
   original?: unknown;
   /** Minutes that `occurred_at` was ahead of UTC. */
   utc_offset_min?: number;
-  /** The app marked the message as private. */
+  /** The message is marked as private. */
   private?: boolean;
   /** Entry of the message, or of the last one that was summarized; 0: this one. */
   source_index?: number;

@@ -521,7 +521,7 @@ class MessageView(Result, frozen=True, kw_only=True, omit_defaults=True):
     """The message as it was sent, if it had more than `role` and `content`; without null fields, `id`, `name`,
     `timestamp`, `metadata`, `data` and `private`."""
     private: bool = False
-    """The app marked it as private."""
+    """The app marked it as private, or it repeats or replaces a private message."""
     reply_to: str | None = None
     """The id of the message that it answers, which may be unknown or erased."""
     exchange: "ExchangeView | None" = None
@@ -554,7 +554,8 @@ class Rewind(Result, frozen=True, kw_only=True, omit_defaults=True):
     to: str
     """The id of the message; all later ones are erased."""
     replacement: "list[NewMessage] | None" = None
-    """If given, that message is erased too, and these are added, with new ids; they may be of a chat API."""
+    """If given, that message is erased too, and these are added, with new ids; they may be of a chat API. In place of a
+    private message, each is private unless it has `private: false`."""
 
 
 class RewindDone(Result, frozen=True, kw_only=True, omit_defaults=True):
@@ -1495,7 +1496,7 @@ class HitView(Result, frozen=True, kw_only=True, omit_defaults=True):
     explain: "HitExplained | None" = None
     """With `explain`: the reasons for its rank."""
     private: bool = False
-    """The app marked the message as private."""
+    """The message is marked as private."""
     call: str | None = None
     """For a tool's result: the call that it answers, without secrets."""
     name: str | None = None
@@ -1672,7 +1673,7 @@ class EventView(Result, frozen=True, kw_only=True, omit_defaults=True):
     utc_offset_min: int | None = None
     """Minutes that `occurred_at` was ahead of UTC."""
     private: bool | None = None
-    """The app marked the message as private."""
+    """The message is marked as private."""
     source_index: int | None = None
     """Entry of the message, or of the last one that was summarized; 0: this one."""
     model: str | None = None

@@ -268,7 +268,7 @@ def _build_draft(
     offset_min = None if timestamp is None else parse_utc_offset(timestamp)
     return MessageDraft(
         message_id, role, text, fields.name, at_ms, fields.metadata or {}, tokens=0, utc_offset_min=offset_min,
-        private=bool(fields.private),
+        private=fields.private,
     )  # fmt: skip
 
 

@@ -10,7 +10,7 @@ from engram.api.memory.writes import list_message_verdicts
 from engram.commands import MessageDraft, MessageVectors
 from engram.errors import ConflictError, InvalidError, NotFoundError
 from engram.limits import BATCH_MESSAGES_MAX, check_id
-from engram.projections.primary.rows import SessionRow
+from engram.projections.primary.rows import MessageRow, SessionRow
 from engram.projections.state_machine.state import Outcome, Verdict
 
 ERASED_MESSAGES_MAX: Final = 2_000
@@ -53,11 +53,17 @@ async def rewind(
     session = await memory.session(session_id)
     if session is None:
         raise NotFoundError("session", session_id)
-    erased_ids = await _find_erased_ids(memory, attempt.began_ms, session, message_id, replacement)
+    message = await memory.message(session, message_id)
+    if message is None:
+        await _check_repeated(memory, session, message_id, replacement)
+    erased_ids = await _find_erased_ids(memory, attempt.began_ms, session, message, replacement) if message else ()
     if not (erased_ids or replacement):
         return RewindResult(memory.applied_index)
     attempt.detail = len(erased_ids)
-    receipt, events = await memory.replace_messages(session, erased_ids, replacement or (), vectors)
+    drafts, marks = replacement or (), memory.private_marks
+    marked = await marks.mark_replacement(session, message, drafts) if message and drafts else drafts
+    replace = partial(memory.replace_messages, session, erased_ids, vectors=vectors)
+    receipt, events = await marks.write(session_id, drafts, marked, replace)
     return RewindResult(receipt.log_index, len(erased_ids), list_message_verdicts(events, receipt))
 
 
@@ -74,15 +80,22 @@ async def clear(memory: TenantMemory, attempt: Attempt, session: SessionRow) -> 
     return log_index
 
 
+async def _check_repeated(
+    memory: TenantMemory, session: SessionRow, to: str, replacement: Sequence[MessageDraft] | None
+) -> None:
+    """Raise NotFoundError for the unknown message `to`, unless this replacement has taken its place."""
+    is_repeated = replacement is not None and await memory.was_deleted(session, to)
+    if not (is_repeated and all([await memory.message(session, each.message_id) for each in replacement or ()])):
+        raise NotFoundError("message", to)
+
+
 async def _find_erased_ids(
-    memory: TenantMemory, began_ms: int, session: SessionRow, to: str, replacement: Sequence[MessageDraft] | None
+    memory: TenantMemory,
+    began_ms: int,
+    session: SessionRow,
+    message: MessageRow,
+    replacement: Sequence[MessageDraft] | None,
 ) -> Sequence[str]:
-    message = await memory.message(session, to)
-    if message is None:
-        is_repeated = replacement is not None and await memory.was_deleted(session, to)
-        if not (is_repeated and all([await memory.message(session, each.message_id) for each in replacement or ()])):
-            raise NotFoundError("message", to)
-        return ()
     after = message.ordinal if replacement is None else message.ordinal - 1
     read_ids = partial(memory.message_ids, session, after=after, limit=ERASED_MESSAGES_MAX + 1)
     erased_ids = list((await read_ids(until_ms=began_ms + (RACE_MS if replacement else 0))).values())
@@ -90,7 +103,7 @@ async def _find_erased_ids(
         raise ConflictError("the edit would erase messages that were stored after it began", code="session_changed")
     if len(erased_ids) > ERASED_MESSAGES_MAX:
         raise InvalidError(
-            f"a rewind to {to!r} would erase more than the limit of {ERASED_MESSAGES_MAX} messages; "
+            f"a rewind to {message.message_id!r} would erase more than the limit of {ERASED_MESSAGES_MAX} messages; "
             "nothing was changed. Rewind to a later message first"
         )
     reused_ids = sorted({draft.message_id for draft in replacement or ()}.intersection(erased_ids))

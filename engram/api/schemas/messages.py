@@ -58,7 +58,8 @@ class Rewind(Struct, kw_only=True, forbid_unknown_fields=True):
             list[NewMessage],
             Meta(
                 max_length=BATCH_MESSAGES_MAX,
-                description="if given, that message is erased too, and these are added, with new ids; they may be of a chat API",
+                description="if given, that message is erased too, and these are added, with new ids; they may be of a chat API. "
+                "In place of a private message, each is private unless it has `private: false`",
             ),
         ]
         | None
@@ -115,7 +116,9 @@ class MessageView(Struct, kw_only=True, omit_defaults=True):
         ]
         | UnsetType
     ) = UNSET
-    private: Annotated[bool, Meta(description="the app marked it as private")] = False
+    private: Annotated[
+        bool, Meta(description="the app marked it as private, or it repeats or replaces a private message")
+    ] = False
     reply_to: (
         Annotated[str, Meta(description="the id of the message that it answers, which may be unknown or erased")] | None
     ) = None

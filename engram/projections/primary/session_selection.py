@@ -66,6 +66,12 @@ class SessionSelection(NamedTuple):
         return connection.execute(query, {**self.values, "count": count}).fetchone() is not None
 
 
+def select_session(tenant: str, session_id: str) -> SessionSelection:
+    """Return the selection of one session."""
+    values = {"tenant": tenant, "first_id": session_id, "last_id": session_id}
+    return SessionSelection("sessions_by_id", _RANGE_BY_INDEX["sessions_by_id"], values)
+
+
 def select_sessions(tenant: str, reach: SessionRestriction, *, clients_only: bool = False) -> SessionSelection:
     """Return the selection of a tenant's sessions within `reach`. `clients_only` leaves out namespaces and homes of users."""
     index_name, condition = "sessions_of_clients" if clients_only else "sessions_by_id", "tenant = :tenant"
