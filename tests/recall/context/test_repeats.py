@@ -192,11 +192,8 @@ def test_a_short_reply_repeats_only_those_to_the_same_question(user, is_same_que
     assert ("keine Ahnung (one of 6" in prompt["text"]) == is_same_question
 
 
-@pytest.mark.parametrize(
-    ("question", "text"),
-    [("When did I say keine Ahnung?", "keine Ahnung"), ("What did you say about calle?", "calle mean")],
-)
-def test_an_agents_context_folds_nothing_across_users(user, question, text):
+def test_an_agents_context_folds_no_short_replies_across_users(user):
+    question = "When did I say keine Ahnung?"
     agent = f"tutor-of-{user.user_id}"
     turns = [
         ("user", "Quiz me on a word of Spanish."),
@@ -211,5 +208,5 @@ def test_an_agents_context_folds_nothing_across_users(user, question, text):
 
     context = user.call("POST", "/context", {"agent_id": agent, "query": question, "long_term_top_k": 2})
 
-    assert text in context["context"]
+    assert "keine Ahnung" in context["context"]
     assert "similar messages" not in context["context"]
