@@ -153,7 +153,8 @@ def fill_node(engram: Engram, seed: int, secret_seed: int) -> None:
             write_what_stays(chat, secret)
         for chat in random.choices(chats, k=turn_count):
             said = {"role": "user", "name": random.choice(["Ann", "Zoe Marsh"]), "content": write_remark(random)}
-            add(chat, said, {"role": "assistant", "content": write_remark(random)})
+            # With other words than the question's, the answer might repeat a private message, and so stay with the team.
+            add(chat, said, {"role": "assistant", "content": f"So it is: {said['content']}"})
             if random.random() < 0.3:
                 write_what_stays(chat, secret)
     bob = engram.user("bob")
