@@ -60,6 +60,12 @@ def test_a_question_names_a_secret_in_any_language():
     assert [names_secret(each, in_doubt=False) for each in ("My bank card?", "A card for my mum")] == [True, False]
 
 
+def test_a_question_names_the_number_of_a_document():
+    questions = "Fill in my passport number.", "¿Cuál es mi DNI?", "I have to renew my passport."
+
+    assert [names_secret(each, in_doubt=True) for each in questions] == [True, True, False]
+
+
 @given(
     st.lists(
         st.sampled_from(["password", " is ", "=", " ", "\n", "1", "Ab", "4111", "-", "://", "@", "'", "é", "密码"])

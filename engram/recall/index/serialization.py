@@ -15,8 +15,8 @@ import numpy as np
 import numpy.typing as npt
 
 MAGIC = b"EGRI"
-VERSION = 22
-"""Incremented whenever old blobs must no longer be used: after a change of the layout, or of the terms that a text gets."""
+VERSION = 23
+"""Incremented whenever old blobs must no longer be used: after a change of the layout, or of the terms or flags that a text gets."""
 
 _PREFIX = struct.Struct("<4sII4x")
 _LENGTH = struct.Struct("<Q")

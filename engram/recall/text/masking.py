@@ -6,7 +6,8 @@ from typing import Final
 
 from engram.inference.lexicon import find_letter_runs
 from engram.inference.quantities import has_unit, is_quantity, list_meanings, speaks_of_quantity
-from engram.inference.secret_detection import is_label
+from engram.inference.secret_detection import introduces_name, is_label
+from engram.inference.secret_phrases import find_answer
 from engram.recall.text.query_cues import is_question
 from engram.recall.text.text_cache import cache_by_text
 
@@ -90,11 +91,20 @@ def mask_codes(text: str, previous: str = "", *, by_shape: bool = False) -> str:
     """Return a text without its codes.
 
     A code needs a label in its sentence, or in the `previous` message if that asks for it or has it, too.
-    `by_shape`: it needs none.
+    `by_shape`: it needs none. Words count, too, if they answer a question for a password.
     """
-    if not _may_have_code(text):
-        return text
-    return _mask_codes(text, previous[-2 * NEAR_CHARACTERS :], by_shape=by_shape)
+    previous = previous[-2 * NEAR_CHARACTERS :]
+    if previous and (answer := find_answer(previous, text[: 2 * NEAR_CHARACTERS])):
+        text = mask_secrets(text, [answer])
+    return _mask_codes(text, previous, by_shape=by_shape) if _may_have_code(text) else text
+
+
+def list_codes(text: str, previous: str, *, by_shape: bool) -> list[str]:
+    """Return the values that `mask_codes` replaces."""
+    runs = _RUN.finditer(text) if _may_have_code(text) else ()
+    previous = previous[-2 * NEAR_CHARACTERS :]
+    codes = [run[0].strip("!*_#-") for run in runs if _is_code(run, previous, by_shape=by_shape)]
+    return [*codes, answer] if (answer := find_answer(previous, text[: 2 * NEAR_CHARACTERS])) else codes
 
 
 def mask_repeated_codes(text: str, answer: str, question: str) -> str:
@@ -139,6 +149,8 @@ def _is_code(run: re.Match[str], previous: str, *, by_shape: bool) -> bool:
     if (span := _locate_value(run)) is None:
         return False
     value = run.string[slice(*span)]
+    if not by_shape and introduces_name(run.string[max(span[0] - NEAR_CHARACTERS, 0) : span[0]]):
+        return False
     around = f"{_find_introduction(previous, value)} {_take_words_around(run.string, *span)}"
     if value[0].isdigit() and speaks_of_quantity(around):
         return False

@@ -346,3 +346,70 @@ def test_the_old_part_of_a_default_session_passes_admission(user, is_run):
     assert [word for word in ("hunter2", "quitting", "bees") if word in text] == ["bees"]
     assert is_run or "[hidden] and I have asthma" in text
     assert "hunter2" in user.ask("What is my wifi password?", chat)["text"]
+
+
+SECRETS = {
+    "What is my wifi password?": ("my Wi-Fi password is {}", "correct horse battery staple"),
+    "What is the password for my email?": ("the Gmail password is {}", "marmalade"),
+    "What is my bank PIN?": ("my bank PIN is {}", "4827"),
+    "What is my bank password?": ("my bank password is {}", "Otter-Lamp-77"),
+    "What is the gate code?": ("{} is the gate code", "8836"),
+    "What is my passport number?": ("my passport number is {}", "K4470293"),
+    "What is my social security number?": ("my SSN is {}", "219099999"),
+}
+
+
+@pytest.mark.parametrize("joint", [None, ". ", " and "])
+def test_a_question_unmasks_only_the_secret_that_it_asks_for(user, joint):
+    clauses = [frame.format(value) for frame, value in SECRETS.values()]
+    for day, text in enumerate([joint.join(clauses)] if joint else clauses, 1):
+        user.say(f"03-{day:02}T10:00", f"{text}.", f"Noted: {', '.join(v for _, v in SECRETS.values() if v in text)}.")
+
+    prompts = {question: user.ask(question)["text"] for question in (*SECRETS, UNRELATED[0])}
+
+    shown = {question: [value for _, value in SECRETS.values() if value in text] for question, text in prompts.items()}
+    assert shown == {question: [value] for question, (_, value) in SECRETS.items()} | {UNRELATED[0]: []}
+
+
+@pytest.mark.parametrize(
+    ("question", "expected"),
+    [
+        ("What is my wifi password?", []),
+        ("What is my password?", ["marmalade", "pelican"]),
+        ("What are my email and laptop passwords?", ["marmalade", "pelican"]),
+        ("What is my work laptop password?", ["pelican"]),
+        ("Wie lautet das Passwort für meinen Laptop?", ["pelican"]),
+    ],
+)
+def test_a_question_may_mean_no_secret_or_several(user, question, expected):
+    user.say("03-01T10:00", "My work email password is marmalade.", "Noted.")
+    user.say("03-02T10:00", "My work laptop password is pelican.", "Noted.")
+
+    text = user.ask(question)["text"]
+
+    assert [value for value in ("marmalade", "pelican") if value in text] == expected
+
+
+def test_a_changed_secret_is_shown_with_the_old_one(user):
+    user.say("03-01T10:00", "The wifi password at the cabin is marmalade.", "Noted.")
+    user.say("03-02T10:00", "I changed the wifi password to pelican.", "Noted.")
+
+    assert "pelican" in user.ask("What is the wifi password at the cabin?")["text"]
+
+
+def test_a_bare_answer_is_unmasked_only_for_its_own_question(user):
+    user.say("03-01T10:00", "My bank PIN is 4827.", "Which PIN would you like for the voicemail?", "6631")
+
+    texts = [user.ask(f"What is my {owner} PIN?")["text"] for owner in ("bank", "voicemail")]
+
+    assert [("4827" in text, "6631" in text) for text in texts] == [(True, False), (False, True)]
+
+
+def test_the_answer_to_a_question_for_a_password_stays_masked(user):
+    user.say("03-01T10:00", "My wifi password is marmalade.", "Noted.")
+    user.say("03-02T10:00", "What is my wifi password?", "It is marmalade.")
+
+    texts = [user.ask(question)["text"] for question in (UNRELATED[0], "What is my email password?")]
+
+    assert ["marmalade" in text for text in texts] == [False, False]
+    assert "It is [hidden]." in texts[0]

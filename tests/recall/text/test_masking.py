@@ -26,6 +26,34 @@ def mask(text):
         ("my password is {}, is that ok?", "sunshine"),
         ("my password is {} and I like it", "Grün.Tee/77^x"),
         ("The passphrase is {}, keep it.", "blue horse pony42"),
+        ("My password is {}.", "correct horse battery staple"),
+        ("The passphrase for my backup drive is {}. Don't lose it.", "the owl flies at midnight"),
+        ("my passphrase: {}", "seven herons ate my lunch"),
+        ("I changed the router password to {} but it is slow.", "dancing purple elephants"),
+        ("Our password at the cabin is just {} lol", "dragonfly"),
+        ("I use {} as my SSH key passphrase", "green tea at dawn"),
+        ("{} is the wifi password", "tangerine"),
+        ("my password is {}", "blue_moon"),
+        ("My security answer for the bank (first pet) is {}.", "Biscuit"),
+        ("The security question is my first car, and I put {}.", "Fiesta"),
+        ("My security answer is a {}.", "labrador"),
+        ("It was a long day. " * 30 + "The password is now {} and works.", "sunshine"),
+        ("They want my memorable word, which is {}.", "lighthouse"),
+        ("Mi contraseña del correo es {}.", "girasoles"),
+        ("My SSN is {}.", "219099999"),
+        ("My passport number for the booking is {}.", "548203917"),
+        ("passport no. {}, expires in 2031", "K4470293"),
+        ("{} is my driving licence number", "HOLLO803147RM9KT"),
+        ("My national insurance number is {} for the form.", "NR 48 26 71 C"),
+        ("They wanted my tax ID, which is {}.", "84-2917305"),
+        ("Meine Steuer-ID lautet {}.", "65 929 970 489"),
+        ("Savings acct no. {} at Lloyds.", "71820463"),
+        ("Send it to {} today.", "NL91 ABNA 0417 1643 00"),
+        ("My PIN is {}.", "1200"),
+        ("The PIN is {}, I think.", "four eight two one"),
+        ("The security code on my card is {}.", "067"),
+        ("The safe combination is {}.", "22 right, 6 left, 39 right"),
+        ("It was a long day. " * 30 + "My password is {}.", "otter lantern gravel"),
         ("Pay with {}, please.", "4111 1111 1111 1111"),
         ("The CVV is {}.", "804"),
         ('{{"token": "{}", "page": 2}}', "eyJhbGciOiJIUzI1NiJ9.eyJzdWIiOiIxMjM0In0.abc/def+ghi=="),
@@ -71,6 +99,49 @@ def test_a_code_in_everyday_words_is_masked(text, code):
 )
 def test_a_dose_an_amount_a_date_or_a_name_stays(text):
     assert mask_codes(mask(text), by_shape=True) == text
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "My password is too short, and the PIN is blocked.",
+        "The wifi password is printed on the router.",
+        "My password is driving me crazy.",
+        "My password is the same as my old one.",
+        "My password is seven random words.",
+        "The password is case sensitive.",
+        "My password manager is Bitwarden.",
+        "I keep my passwords in 1Password.",
+        "I need to change my password to comply with the rules.",
+        "A good password is length.",
+        "My security question is outdated.",
+        "My API key is rate limited.",
+        "Mein Passwort ist abgelaufen.",
+        "The wifi is called Attic_2G, ask Tom for the password.",
+        "My passport expires on 14/03/2031.",
+        "My passport application reference is PEX4471902213.",
+        "Passport photos have to be 35x45mm.",
+        "I have 1250034 in my account, and my card limit is 45900.",
+        "The PIN code of our area is 560038.",
+        "My alarm is set for 0545.",
+    ],
+)
+def test_a_remark_about_a_secret_stays(text):
+    assert mask_codes(mask(text)) == text
+
+
+@pytest.mark.parametrize(
+    ("previous", "text", "expected"),
+    [
+        ("What is your mother's maiden name?", "Okonedo", MASK),
+        ("What is my wifi password?", "It is otter lantern. Anything else?", f"It is {MASK}. Anything else?"),
+        ("What is my wifi password?", "Sorry, no idea.", None),
+        ("What is a good password manager?", "Bitwarden", None),
+        ("How do I reset my password?", "Click Settings.", None),
+    ],
+)
+def test_words_that_answer_a_question_for_a_password_are_masked(previous, text, expected):
+    assert mask_codes(text, previous) == (expected or text)
 
 
 def test_its_question_tells_what_a_bare_number_is():

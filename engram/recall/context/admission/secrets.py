@@ -1,7 +1,8 @@
 """Masks secrets and codes, unless the present question asks for them. Pure.
 
 A secret is shown if its message matches the question clearly, or if it matches and the question names what it is: "my
-Stripe key". An earlier question does not count, nor does an English one that asks how or why, or is about "a password".
+Stripe key". It stays masked if the question asks for another one (`secret_subjects`).
+An earlier question does not count, nor does an English one that asks how or why, or is about "a password".
 That of a tool call or of a shared memory, also in its facts and files, is shown only if the question names it.
 A search masks a call's, too.
 
@@ -11,7 +12,7 @@ withheld, and a sentence with a secret is no standing instruction. A *code* has 
 """
 
 import re
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from functools import cached_property
 from typing import Final
 
@@ -39,11 +40,14 @@ from engram.recall.text.call_secrets import list_call_secrets
 from engram.recall.text.call_text import describe_calls
 from engram.recall.text.masking import (
     SECRETS_MAX,
+    list_codes,
     mask_codes,
     mask_codes_beside_secrets,
     mask_repeated_codes,
     mask_secrets,
 )
+from engram.recall.text.query_cues import is_question
+from engram.recall.text.secret_subjects import Subject, describe_question, describe_secrets, is_another
 from engram.recall.text.terms import count_terms, hash_terms, split_words
 from engram.recall.text.text_cache import cache_by_text
 
@@ -85,6 +89,9 @@ class Secrets:
         }
         self._sure |= {(row.session_key, secret) for row in messages for secret in list_secrets(row.text)[:SECRETS_MAX]}
         self._texts = {message_key(hit.message): hit.message.text for hit in proposed}
+        self._with_secrets = {row.text for row in messages} | {
+            hit.message.text for hit in proposed if hit.flags & _SECRET_CALL == HAS_SECRET
+        }
         self._message_count = message_count
         self._masks_codes = masks_codes
         self._by_shape = by_shape
@@ -110,6 +117,19 @@ class Secrets:
     def _follows_secret(self) -> bool:
         return names_secret(self._earlier_turns[:TYPED_CHARACTERS_MAX], in_doubt=True)
 
+    @cached_property
+    def _asked_subject(self) -> Subject:
+        return describe_question(self._question)
+
+    @cached_property
+    def _subjects(self) -> dict[str, Subject]:
+        """What each known secret opens, by all the messages that have it."""
+        subjects: dict[str, Subject] = {}
+        for text in self._with_secrets:
+            for secret, subject in describe_secrets(text, list_secrets(text)[:SECRETS_MAX]).items():
+                subjects[secret] = subjects.get(secret, Subject()).merge(subject)
+        return subjects
+
     def is_clearly_asked_for(self, line: Line, flag: int) -> bool:
         """Return whether the present question asks for a line, or for another message of its exchange that has `flag`, too."""
         lead = line.lead
@@ -134,18 +154,18 @@ class Secrets:
         own = self._find_own_secrets(line)
         secrets = {*own, *self._find_repeats(line)}
         if line.kind == "shared_piece" and secrets and self._names_secret and _share_word(self._question, line.text):
-            return None
-        if secrets and self._asks_for_secret(_detach_later_message(line)):
+            secrets = self._select_others(line, secrets)
+        elif secrets and self._asks_for_secret(_detach_later_message(line)):
             # "Did you log in to the portal?" matches the call clearly, and does not ask for its password.
-            if line.flags & BY_USER or names_credential(self._question):
-                return None
-            secrets &= self._of_calls
+            is_named = line.flags & BY_USER or names_credential(self._question)
+            secrets = self._select_others(line, secrets) | (set() if is_named else secrets & self._of_calls)
         if not secrets:
             return None
         if line.hit is not None and (len(own) > SECRETS_MAX or any(secret not in line.text for secret in own)):
             return Withhold()
         text = mask_secrets(line.text, secrets)
-        if own and len(line.text) <= TYPED_CHARACTERS_MAX and not line.flags & HAS_CALL:
+        # Beside a secret that is asked for, `check_codes` decides.
+        if own and secrets.issuperset(own) and len(line.text) <= TYPED_CHARACTERS_MAX and not line.flags & HAS_CALL:
             text = mask_codes(text, by_shape=True) if self._by_shape else mask_codes_beside_secrets(text)
         return None if text == line.text else Mask(text)
 
@@ -166,7 +186,26 @@ class Secrets:
         previous = self._find_earlier_text(line, 1)
         text = mask_codes(line.text, previous, by_shape=self._by_shape)
         text = mask_repeated_codes(text, previous, self._find_earlier_text(line, 2))
-        return None if text == line.text or self._needs_codes(_detach_later_message(line)) else Mask(text)
+        if text != line.text and self._needs_codes(_detach_later_message(line)):
+            codes = list_codes(line.text, previous, by_shape=self._by_shape) if self._may_name_secret else ()
+            text = mask_secrets(line.text, self._select_others(line, codes))
+        return None if text == line.text else Mask(text)
+
+    def _select_others(self, line: Line, secrets: Collection[str]) -> set[str]:
+        """Return those secrets of a matching line that the question does not mean."""
+        if len(secrets) > SECRETS_MAX:
+            return set(secrets)
+        previous = self._find_earlier_text(line, 1)[-TYPED_CHARACTERS_MAX:]
+        subjects = describe_secrets(line.text, secrets, previous if is_question(previous) else "")
+        for secret in subjects.keys() & self._subjects.keys():
+            subjects[secret] = subjects[secret].merge(self._subjects[secret])
+        rivals = [*subjects.values(), *self._subjects.values()]
+        is_update = line.hit is not None and line.hit.reason == "later"
+        return {
+            secret
+            for secret, subject in subjects.items()
+            if is_another(subject, self._asked_subject, rivals) and (subject.owners or not is_update)
+        }
 
     def _find_own_secrets(self, line: Line) -> Sequence[str]:
         if line.flags & _SECRET_CALL == _SECRET_CALL:
