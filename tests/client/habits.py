@@ -381,6 +381,20 @@ def an_outage_after_an_erasure(app: App) -> None:
     assert app.find_sent(*app.texts) == app.texts[1:-1]
 
 
+def an_answer_that_the_node_marks(app: App) -> None:
+    with Engram(app.relay.url) as engram:
+        engram.user(app.session.session_id).add("My memorable word is marmalade.", private=True)
+
+    app.say("What is my memorable word?", "It is marmalade.")
+    app.relay.set("down")
+    app.say("Thanks a lot.", "You are welcome.")
+    app.relay.set("up")
+    app.say("What is a comet?", "Ice and dust.")
+
+    app.check_in_step()
+    assert [message.content for message in app.session.messages() if message.private] == ["It is marmalade."]
+
+
 HABITS = (
     an_outage_of_two_turns,
     an_outage_among_equal_turns,
@@ -391,6 +405,7 @@ HABITS = (
     a_wrong_argument,
     a_chat_of_another_user,
     an_edit,
+    an_answer_that_the_node_marks,
     an_edit_during_an_outage,
     a_request_that_comes_again,
     added_context,

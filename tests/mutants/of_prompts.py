@@ -316,6 +316,22 @@ MUTANTS = (
         ("tests/client/test_prompt_memory.py",),
     ),
     Mutant(
+        "prompt-has-repeated-private-word",
+        "an answer is not compared with a private message that is not in the file yet",
+        "engram/projections/primary/store.py",
+        "self._open_batch.has_private_messages",
+        "False",
+        ("tests/api/test_private_answers.py",),
+    ),
+    Mutant(
+        "prompt-has-answer-after-erasure",
+        "an answer after an erased one is taken for a reply to the private message, and gets no mark",
+        "engram/recall/private_answers.py",
+        "max(gaps, default=0)",
+        "0",
+        ("tests/api/test_private_answers.py",),
+    ),
+    Mutant(
         "prompt-notice-tells-of-private",
         "a notice of more matches tells of a private message",
         "engram/recall/context/selection/memory_selection.py",

@@ -65,7 +65,7 @@ def write_text(random: Random) -> str:
 
 def store_history(user: User, random: Random) -> list[Said]:
     """Return the messages that a look-up may find. Private chats and masked passwords have the same words."""
-    history = []
+    history, private_chats = [], {}
     for number in range(random.choice([3, 25])):
         day = FIRST_DAY + timedelta(random.randrange(DAYS))
         chat = [
@@ -74,8 +74,16 @@ def store_history(user: User, random: Random) -> list[Said]:
         at = datetime(day.year, day.month, day.day, random.choice([0, 23]), random.choice([0, 59]), tzinfo=UTC)
         is_private = random.random() < 0.15
         messages = [{"role": each.role, "content": each.text, "timestamp": at.isoformat()} for each in chat]
-        user.session(f"{user.user_id}-{number}").add_all(messages, private=is_private)
-        history += [] if is_private else chat
+        if is_private:
+            private_chats[f"{user.user_id}-{number}"] = messages
+        else:
+            user.session(f"{user.user_id}-{number}").add_all(messages)
+            history += chat
+    for (
+        session_id,
+        messages,
+    ) in private_chats.items():  # last, or the answers that have their words would be private, too
+        user.session(session_id).add_all(messages, private=True)
     user.session(f"{user.user_id}-secret").add("My password is Xk9-jose$ann-7", at=at)
     return history
 
