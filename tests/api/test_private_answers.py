@@ -12,7 +12,7 @@ WORD = {"id": "word", "role": "user", "content": "My memorable word for the bank
 NOTED = {"id": "noted", "role": "assistant", "content": "Noted."}
 QUESTION = {"id": "question", "role": "user", "content": "What is my memorable word?"}
 ANSWER = {"id": "answer", "role": "assistant", "content": "It is marmalade."}
-EDIT = {"id": "edit", "role": "user", "content": "My memorable word is quince."}
+EDIT = {"id": "edit", "role": "user", "content": "I am planning to grow quince."}
 
 
 def say(content: str, role: str = "user", **fields: object) -> dict[str, Any]:

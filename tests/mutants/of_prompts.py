@@ -321,7 +321,7 @@ MUTANTS = (
         "engram/projections/primary/store.py",
         "self._open_batch.has_private_messages",
         "False",
-        ("tests/api/test_private_answers.py",),
+        ("tests/projections/primary/test_open_batch.py",),
     ),
     Mutant(
         "prompt-has-answer-after-erasure",

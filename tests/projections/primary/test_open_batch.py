@@ -11,6 +11,7 @@ import pytest
 from engram.disk.free_space import AMPLE_BYTES, FreeSpaceGuard
 from engram.events import RecordPut
 from engram.projections.primary import store as store_module
+from engram.projections.primary.session_selection import select_session
 from engram.projections.primary.store import OPEN_BATCH_BYTES_MAX, PrimaryStore
 from tests.cluster.waiting import wait_until
 from tests.deadlines import DEADLINE_S
@@ -52,6 +53,16 @@ async def test_messages_wait_for_a_query_but_not_for_a_look_up_of_their_session(
     assert await count_in_file(store) == 0
     assert (await store.counts()).messages == 2
     assert await count_in_file(store) == 2
+
+
+@pytest.mark.parametrize(("private", "in_file"), [(False, 0), (True, 2)])
+async def test_the_question_for_private_messages_commits_only_a_batch_that_has_one(
+    store: PrimaryStore, in_file: int, *, private: bool
+) -> None:
+    await apply(store, to_entries([appended("m1", private=private), appended("m2")]), batch=1)
+
+    assert await store.has_private_messages(select_session("default", "s")) == private
+    assert await count_in_file(store) == in_file
 
 
 async def test_a_session_with_deferred_rows_has_the_counts_of_all_else_in_it(store: PrimaryStore) -> None:
