@@ -194,7 +194,7 @@ def _plan_embedding(
     existing = None if session is None else session.messages.get(event.message_id)
     if existing is not None and existing.embedding == EMBEDDING_DONE and existing.model == space.model:
         return ImportStatus.ALREADY_PRESENT, event
-    characters = _count_embedded_characters(existing, incoming)
+    characters = _count_embedded_characters(event.message_id, existing, incoming)
     is_forgotten = session is not None and event.message_id in session.tombstones
     if characters is None or is_forgotten:
         return ImportStatus.INAPPLICABLE, event
@@ -204,10 +204,12 @@ def _plan_embedding(
     return ImportStatus.NEW, msgspec.structs.replace(event, source_index=source_index)
 
 
-def _count_embedded_characters(existing: MessageState | None, incoming: MessageAppended | None) -> int | None:
+def _count_embedded_characters(
+    message_id: str, existing: MessageState | None, incoming: MessageAppended | None
+) -> int | None:
     """Return the length of the text that vectors are for; None if there is none, or the one here is not the imported one."""
     if incoming is None:
-        return None if existing is None else outline_message(existing).characters
+        return None if existing is None else outline_message(message_id, existing).characters
     if existing is not None and get_content(existing).text != incoming.text:
         return None
     return len(incoming.text)

@@ -276,15 +276,16 @@ def test_an_old_question_brings_the_answer_that_came_after_a_remark(
     assert "Yes, gladly." in ask_as_member(engram, team, "Can I borrow a projector?", recall="strict")
 
 
-def test_a_reply_whose_parent_is_erased_belongs_to_its_exchange(engram: Engram, team: User, channel: Session) -> None:
+def test_a_reply_whose_parent_is_erased_still_belongs_to_that_alone(
+    engram: Engram, team: User, channel: Session
+) -> None:
     channel.add_all([by("Ann", "I am ill.", private=True), by("Bob", "Who is away?", id="bob")])
     channel.add_all([reply("Cleo is away.", reply_to="bob"), by("Dan", "We launch in May.")])
     assert "Cleo is away" in ask_as_member(engram, team, "What is new?")
 
     channel.forget("bob")
 
-    assert "Cleo is away" not in ask_as_member(engram, team, "Who is away?")
-    assert engram.user(f"member-{team.user_id}").look_up(exact="Cleo", shared=[team.user_id]).message_count == 0
+    assert engram.user(f"member-{team.user_id}").look_up(exact="Cleo", shared=[team.user_id]).message_count == 1
 
 
 def test_the_old_private_turn_of_a_default_session_leaves_without_a_colleagues_words(team: User) -> None:
@@ -304,3 +305,86 @@ def test_forgetting_a_subject_takes_the_reply_that_came_after_a_remark(team: Use
     team.mentions.forget(team.mentions.find("locker code"))
 
     assert [each.content for each in channel.messages()] == ["Lunch, anyone?", "Is it raining?", "It is dry."]
+
+
+SALARY = [
+    by("Ann", "My salary is 91,000 euros.", id="salary", private=True),
+    reply("Noted: your salary is 91,000 euros.", id="noted"),
+]
+
+
+def is_salary_shown(chat: Session, name: str | None, **options) -> list[bool]:
+    """Return whether a prompt, a context and a look-up have it, once this person has asked."""
+    chat.add("What is my salary?", name=name)
+    prompt, context = chat.prompt(**options), chat.context(scope="user")
+    chat.add_all(drop_placeholders(write_step("openai", [call_tool(query="salary")])))
+    with_look_up = chat.prompt(memory_tool=True, **options)
+    return ["91,000" in text for text in (show(prompt["messages"]), context.context, show(with_look_up["messages"]))]
+
+
+@pytest.mark.parametrize("private", ["when_asked", "always"])
+@pytest.mark.parametrize("where", ["same", "other"])
+@pytest.mark.parametrize("name", ["Ann", "Bob", None])
+@pytest.mark.parametrize("is_erased", [False, True])
+def test_a_private_message_and_its_reply_are_only_for_their_speaker(
+    team: User, channel: Session, name, where: str, private: str, is_erased
+) -> None:
+    channel.add_all([*SALARY, by("Cleo", "Lunch is at noon.")])
+    if is_erased:
+        channel.forget("salary")
+    chat = channel if where == "same" else team.session(f"other-{team.user_id}")
+
+    shown = is_salary_shown(chat, name, private=private)
+
+    assert shown == [name == "Ann"] * len(shown)
+    assert "Lunch is at noon" in show(channel.prompt()["messages"])
+
+
+def test_a_link_to_another_speakers_private_message_quotes_nothing(channel: Session) -> None:
+    channel.add_all([*SALARY, *chatter(4), by("Bob", "Really?", reply_to="salary")])
+
+    text = show(channel.prompt()["messages"])
+
+    assert PRIVATE_TEXT in text
+    assert "91,000" not in text
+
+
+def test_a_prompt_is_for_the_speaker_of_its_question_whoever_has_written_since(channel: Session) -> None:
+    channel.add_all(SALARY)
+    bob = channel.add("What is my salary?", name="Bob")
+    channel.add("Hello again.", name="Ann")
+    channel.add_all(write_step("openai", [("read", {}, "ok")]), reply_to=bob)
+
+    assert "91,000" not in show(channel.prompt()["messages"])
+
+
+def test_a_follow_up_of_a_colleague_carries_nothing_private_on(team: User, channel: Session) -> None:
+    team.session(f"other-{team.user_id}").add_all([*SALARY, *chatter()])
+    channel.add("What is my salary?", name="Ann")
+    assert "91,000" in show(channel.prompt(max_tokens=1_500)["messages"])
+
+    channel.add_all([reply("I will tell you directly."), by("Bob", "And my salary?")])
+
+    assert "91,000" not in show(channel.prompt(max_tokens=1_500)["messages"])
+
+
+def test_a_compacted_run_has_nothing_private_of_another_speaker(channel: Session) -> None:
+    channel.add_all([*SALARY, by("Bob", "Read all the logs.")])
+    for number in range(30):
+        channel.add_all(write_step("openai", [("read", {"log": number}, " ".join(THINGS) * 8)]))
+
+    text = show(channel.prompt(max_tokens=4_000)["messages"])
+
+    assert "Read all the logs" in text
+    assert "91,000" not in text
+
+
+@pytest.mark.parametrize("name", ["Ann", None])
+def test_the_answer_to_an_edited_private_question_stays_in_its_speakers_chat(channel: Session, name) -> None:
+    channel.add("Is my rash bad?", name=name, id="first", private=True)
+    channel.forget("first")
+    channel.add("Is my rash serious?", name=name, private=True)
+    channel.add("It will heal.", role="assistant")
+    channel.add("When?", name=name)
+
+    assert "It will heal" in show(channel.prompt()["messages"])

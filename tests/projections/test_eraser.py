@@ -175,7 +175,7 @@ async def test_a_session_that_began_with_a_deleted_message_still_began_there(sto
 
     assert decode(log.committed[0].data) == [
         SessionCreated(session_id="s", at_ms=77),
-        MessageDeleted(session_id="s", at_ms=77, message_id="m1"),
+        MessageDeleted(session_id="s", at_ms=77, message_id="m1", role="user"),
     ]
 
 

@@ -10,10 +10,11 @@ from msgspec.structs import replace
 
 from engram.events import TENANT_DEFAULT
 from engram.projections.primary import turns
-from engram.projections.primary.private_exchanges import list_marked, list_private
+from engram.projections.primary.private_exchanges import OtherSpeakersFinder, list_marked, list_private
 from engram.projections.primary.queries import NO_LIMIT, messages_between
 from engram.projections.primary.recall_rows import recall_page
 from engram.projections.primary.replies import ANSWER, NO_ROW, PERSON, SYSTEM, describe_post
+from engram.projections.state_machine.erased_places import hash_speaker
 from engram.projections.state_machine.fold import RULES
 from engram.recall.index.session import OFF_THE_RECORD
 from engram.recall.ranking.scope_rows import build_scope_frame
@@ -47,7 +48,11 @@ MESSAGES = st.builds(
 def query_session(messages, query, erased=(), *, as_stubs=False):
     """With `as_stubs`, the log is folded as it is once the eraser has rewritten it. The messages are one write."""
     events = [
-        replace(appended(f"m{row.ordinal}", row.text, role=row.role, private="private" in sent), original=row.original)
+        replace(
+            appended(f"m{row.ordinal}", row.text, role=row.role, private="private" in sent),
+            original=row.original,
+            name=sent.get("name"),
+        )
         for sent, row in zip(messages, to_rows(messages), strict=True)
     ]
     deletions = [deleted(f"m{ordinal}") for ordinal in erased if ordinal < len(events)]
@@ -78,6 +83,7 @@ def list_private_plainly(rows):
     """The rules as the manual has them, one message at a time. Only people's messages have a mark here."""
     private, links, calls = {}, {}, {}
     states = {}  # of the chat and of each thread: whether its exchange has a mark, and whether it is answered
+    waiting = []  # the private questions that no answer has followed, but for those to other people
     for row in rows:
         post = describe_post(row)
         call = calls.get(min(post.results, default=None))
@@ -85,7 +91,12 @@ def list_private_plainly(rows):
         for key in {None, parent}:
             has_mark, is_answered = states.get(key, (False, False))
             states[key] = has_mark and not (post.kind == PERSON and is_answered), is_answered
+        states[None] = states[None][0] or bool(waiting), states[None][1]
         is_private = row.private or (post.is_reply and (states[parent][0] or private.get(parent) or private.get(call)))
+        if post.kind == ANSWER:
+            waiting = [each for each in waiting if post.link in set(private) - {each.message_id, each.link}]
+        elif post.kind == PERSON and row.private:
+            waiting.append(post)
         for key in {None, parent} if post.kind != SYSTEM else ():
             states[key] = states[key][0] or bool(is_private), post.kind == ANSWER
         private[post.message_id] = bool(is_private)
@@ -134,6 +145,34 @@ def test_a_rewritten_log_hides_the_same_replies(messages, erased):
     assert query_session(chat, compare_pages, erased, as_stubs=True) == query_session(chat, compare_pages, erased)
 
 
+NAMED = [message | {"name": name} for message in (PRIVATE, HELLO) for name in ("Ann", "Bob")]
+IN_GROUP = st.builds(
+    link,
+    st.sampled_from([*NAMED, REPLY, REPLY | {"private": True}, CALL, RESULT]) | st.sampled_from(SPOKEN + STEPS),
+    st.none() | st.integers(0, 6),
+)
+
+
+def list_hidden_by_reader(connection, key, rows):
+    """Return what is hidden from a member of the team, from Ann, and from Bob. Each is decided alike by itself."""
+    finders = [list_private, *(OtherSpeakersFinder(hash_speaker(name)) for name in ("Ann", "Bob"))]
+    hidden = [find(connection, key, range(2**31)) for find in finders]
+    spans = [range(row.ordinal, row.ordinal + 1) for row in rows]
+    assert [[each for span in spans for each in find(connection, key, span)] for find in finders] == hidden
+    return hidden
+
+
+@given(st.lists(IN_GROUP, min_size=4, max_size=14), st.sets(st.integers(0, 9), min_size=1, max_size=3), st.booleans())
+@example(messages=[PRIVATE, REPLY, HELLO, link(CALL, 0), RESULT], erased={3}, as_stubs=False)
+@example(messages=[HELLO, link(PRIVATE, 0), REPLY, HELLO, link(REPLY, 0)], erased={0}, as_stubs=True)
+def test_erasing_a_message_uncovers_no_other(messages, erased, as_stubs):
+    before = query_session(messages, list_hidden_by_reader)
+
+    after = query_session(messages, list_hidden_by_reader, erased, as_stubs=as_stubs)
+
+    assert [set(old) - erased - set(new) for old, new in zip(before, after, strict=True)] == [set()] * len(before)
+
+
 @pytest.mark.parametrize(
     ("messages", "erased", "private"),
     [
@@ -153,12 +192,22 @@ def test_a_rewritten_log_hides_the_same_replies(messages, erased):
         ([PRIVATE, HELLO, REPLY, HELLO, link(REPLY, 0)], [0], [2, 4]),
         ([HELLO, link(PRIVATE, 0), link(REPLY, 0)], [1], [2]),
         ([PRIVATE, link(REPLY, 0), HELLO, link(REPLY, 1)], [1], [0, 3]),
+        ([PRIVATE, HELLO, link(REPLY, 1), HELLO, REPLY, HELLO, REPLY], (), [0, 4]),
+        ([PRIVATE, link(REPLY, 0), HELLO, REPLY], (), [0, 1]),
+        ([PRIVATE, link(REPLY, 99), HELLO, REPLY], (), [0, 1]),
+        ([PRIVATE, *[HELLO, link(REPLY, 1)] * 31, HELLO, REPLY], (), [0, 64]),
+        ([PRIVATE, *[HELLO, link(REPLY, 1)] * 32, HELLO, REPLY], (), [0]),
+        ([SECRET, REPLY, HELLO, REPLY], [0], [1]),
+        ([PRIVATE, REPLY, HELLO, REPLY], [2], [0, 1]),
+        ([PRIVATE, REPLY, *[HELLO] * 260, link(CALL, 0), RESULT], [262], [0, 1, 263]),
     ],
     ids=[
         "a photo after the answer", "a photo before it", "a colleague in between", "links", "a late result",
         "a thread that links to its first message", "a colleague's reply", "a link to nothing", "a link of another form",
         "a private result", "the app's words", "an erased question", "an erased exchange", "a link to an erased question",
-        "an erased question in a thread", "a link to an erased answer",
+        "an erased question in a thread", "a link to an erased answer", "an answer to a colleague first",
+        "a linked answer ends the wait", "so does one with a link to nothing", "a long wait", "too long a wait",
+        "an erased question off the record", "an erased public question", "an erased call long after its question",
     ],
 )  # fmt: skip
 @pytest.mark.parametrize("as_stubs", [False, True])

@@ -9,6 +9,7 @@ A *reply* is whatever the assistant or a tool says. People do not take turns wit
 1. A reply whose `reply_to` names an earlier message belongs to that message. Some apps name the first message of a
    thread in all its others, so the reply also belongs to what was said in that thread since the thread's last answer.
 2. Any other reply belongs to all messages of people since the previous answer. Those and their replies are an *exchange*.
+   An answer that links to Bob leaves Ann waiting, so her message also belongs to the next exchanges, until one answers it.
 3. A tool's result belongs to whatever its call belongs to.
 
 A person's message belongs to no other, so a mark on Ann's message never hides one of Bob's.
@@ -32,7 +33,12 @@ SYSTEM, PERSON, STEP, ANSWER = range(4)
 """The kinds of message. A step is a reply that ends nothing, such as a call or a result."""
 
 DISTANCE_MAX: Final = 256
-"""Messages between a call and its result, or between an erased answer and its parent: neither is found by an index."""
+"""Messages between a call and its result, or between an erased reply and its parent: neither is found by an index."""
+
+WAIT_DISTANCE_MAX: Final = 64
+"""A message waits for its answer in the exchanges that begin within so many messages."""
+
+NO_LINK: Final = -1
 
 Numbers = npt.NDArray[np.integer]
 Booleans = npt.NDArray[np.bool_]
@@ -48,12 +54,31 @@ class Post(NamedTuple):
     calls: frozenset[str] = frozenset()
     results: frozenset[str] = frozenset()
     link_hash: int | None = None
-    """What an erased message keeps of its link."""
+    """What an erased message keeps of its link, ..."""
+    call_hashes: Sequence[int] = ()
+    """... of its calls, ..."""
+    result_hash: int | None = None
+    """... and of the call that it answers."""
+    has_parent: bool = False
+    """Whether its link is known to lead to a message, even if that is not among the posts."""
 
     @property
     def is_reply(self) -> bool:
         """Whether the assistant or a tool said it."""
         return self.kind >= STEP
+
+    @property
+    def parent_hash(self) -> int | None:
+        """The hash of its link, whether it is erased or not."""
+        return self.link_hash if self.link is None else hash_link(self.link)
+
+    def hash_calls(self) -> Sequence[int]:
+        """Return the hashes of its calls, whether it is erased or not."""
+        return self.call_hashes or list(map(hash_link, self.calls))
+
+    def hash_result(self) -> int | None:
+        """Return the hash of the call that it answers, whether it is erased or not."""
+        return hash_link(min(self.results)) if self.results else self.result_hash
 
 
 def describe_post(message: MessageRow) -> Post:
@@ -70,9 +95,22 @@ def describe_post(message: MessageRow) -> Post:
 class Replies:
     """Who answers whom among some rows, which are the messages of one session after those of another."""
 
-    def __init__(self, kinds: Numbers, parents: Numbers, calls: Numbers, session_starts: Sequence[int] = (0,)) -> None:
-        """`parents` has the earlier row that each row links to, and `calls` the call of each result; else `NO_ROW`."""
+    def __init__(
+        self,
+        kinds: Numbers,
+        ordinals: Numbers,
+        parents: Numbers,
+        calls: Numbers,
+        session_starts: Sequence[int] = (0,),
+        links: Numbers | None = None,
+    ) -> None:
+        """`parents` has the earlier row that each row links to, and `calls` the call of each result; else `NO_ROW`.
+
+        Where a parent may have no row, `links` has a number for that of each row, or `NO_LINK`.
+        """
         self._kinds = kinds
+        self._ordinals = ordinals
+        self._links = parents if links is None else links
         self._calls = calls
         self._rows = np.arange(len(kinds), dtype=np.int32)
         self._session_starts = np.array([start for start in session_starts if start < len(kinds)], np.intp)
@@ -86,21 +124,28 @@ class Replies:
         """Return the replies among messages of one session, in their order."""
         has_hashes = any(post.link_hash is not None for post in posts)
         rows_by_id: dict[str | int | None, int] = {}
-        rows_by_call: dict[str, int] = {}
+        rows_by_call: dict[int | None, int] = {}
         parents: list[int] = []
         calls: list[int] = []
+        links: list[int] = []
         for row, post in enumerate(posts):
             parent = rows_by_id.get(post.link or post.link_hash, NO_ROW)
-            is_erased_answer = post.link_hash is not None and post.kind == ANSWER
-            parents.append(_keep_if_near(parent, post, posts) if is_erased_answer else parent)
-            call = rows_by_call.get(min(post.results), NO_ROW) if post.results else NO_ROW
-            calls.append(_keep_if_near(call, post, posts))
-            rows_by_call.update(dict.fromkeys(post.calls, row))
+            is_erased_reply = post.link_hash is not None and post.is_reply
+            parents.append(_keep_if_near(parent, post, posts) if is_erased_reply else parent)
+            link = post.parent_hash if parent != NO_ROW or post.has_parent or post.kind == PERSON else None
+            links.append(NO_LINK if link is None else link)
+            calls.append(_keep_if_near(rows_by_call.get(post.hash_result(), NO_ROW), post, posts))
+            rows_by_call.update(dict.fromkeys(post.hash_calls(), row))
             rows_by_id[post.message_id] = row
             if has_hashes:
                 rows_by_id[hash_link(post.message_id)] = row
-        kinds = np.array([post.kind for post in posts], np.uint8)
-        return cls(kinds, np.array(parents, np.int32), np.array(calls, np.int32))
+        return cls(
+            kinds=np.array([post.kind for post in posts], np.uint8),
+            ordinals=np.array([post.ordinal for post in posts], np.int64),
+            parents=np.array(parents, np.int32),
+            calls=np.array(calls, np.int32),
+            links=np.array(links, np.int64),
+        )
 
     @cached_property
     def has_links(self) -> bool:
@@ -143,7 +188,7 @@ class Replies:
                 reached[row] = threads.setdefault(parent, _Thread()).add(kind, is_marked=reached.item(row))
             elif marked[row] and kind in {STEP, SYSTEM}:
                 marked_step = row
-            if reached[row] and (end := self._find_reach_end(row)) > covered_end:
+            if reached[row] and (end := self._find_wait_end(row)) > covered_end:
                 reached[row:end] |= self._is_unlinked_reply[row:end]
                 covered_end = end
         return reached
@@ -183,6 +228,24 @@ class Replies:
         last = self._last_spoken.item(self._find_reach_end(row) - 1)
         is_answer_to_all = last > row and self._kinds.item(last) == ANSWER and self.parents.item(last) == NO_ROW
         return last if is_answer_to_all else None
+
+    def _find_wait_end(self, row: int) -> int:
+        """Return the same as `_find_reach_end`, but for a person after the exchanges that answer only other people."""
+        end = self._find_reach_end(row)
+        if self._kinds.item(row) != PERSON:
+            return end
+        later_starts = self._session_starts[self._session_starts.searchsorted(row, "right") :]
+        session_end = later_starts.item(0) if len(later_starts) else len(self._rows)
+        start = row
+        while end < session_end and self._ordinals.item(end) - self._ordinals.item(row) <= WAIT_DISTANCE_MAX:
+            if any(self._may_answer(later, row) for later in range(start, end)):
+                break
+            start, end = end, self._find_reach_end(end)
+        return end
+
+    def _may_answer(self, later: int, row: int) -> bool:
+        is_own = self._links.item(later) in {NO_LINK, self._links.item(row)} or self.parents.item(later) == row
+        return is_own and self._kinds.item(later) == ANSWER
 
     def _find_reach_end(self, row: int) -> int:
         """Return where the replies end that belong to a row by their place. No reply after a person's is one to the app."""

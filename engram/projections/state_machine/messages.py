@@ -4,13 +4,13 @@ A message id cannot be reused within its session: deleting the message leaves a 
 """
 
 from collections.abc import Iterable, Mapping
-from typing import Any, Final
+from typing import Any
 
 from engram.chat_formats.compare import has_same_calls_and_media, is_same_json
-from engram.chat_formats.links import hash_link, read_link
 from engram.events import Event, MessageAppended, MessageDeleted, MessageEmbedded, WorkAbandoned
 from engram.limits import check_chunks, check_id, check_message
 from engram.projections.state_machine import records, summaries
+from engram.projections.state_machine.erased_places import ErasableMessage, describe_place
 from engram.projections.state_machine.erasures import Erasure, ErasureKind, message_trace_subject
 from engram.projections.state_machine.rules import (
     CONFLICT,
@@ -37,9 +37,6 @@ from engram.projections.state_machine.state import (
     Verdict,
 )
 
-_STEP_HINTS: Final = ('_call"', '"tool_calls":[{', 'tool_use"', '"pause_turn"', '"compaction"')
-"""The JSON of a reply that calls a tool, or is paused, has one of these."""
-
 
 def utf8_size(text: str) -> int:
     """Return the size of a text in UTF-8, in bytes."""
@@ -52,14 +49,14 @@ def get_content(message: MessageState) -> MessageContent | MessageAppended:
     return message.content
 
 
-def outline_message(message: MessageState) -> ContentOutline:
+def outline_message(message_id: str, message: MessageState) -> ContentOutline:
     """Return the outline of a message that was loaded with its outline or its content."""
-    return message.outline or build_outline(message, get_content(message))
+    return message.outline or build_outline(message_id, message, get_content(message))
 
 
-def build_outline(message: MessageState, content: MessageContent | MessageAppended) -> ContentOutline:
+def build_outline(message_id: str, message: MessageState, content: MessageContent | MessageAppended) -> ContentOutline:
     """Return the outline of `content`, which is that of `message`."""
-    return ContentOutline(len(content.text), utf8_size(content.text), _describe_content(message, content))
+    return ContentOutline(len(content.text), utf8_size(content.text), _describe_content(message_id, message, content))
 
 
 def is_same_message(existing: MessageState | MessageAppended, event: MessageAppended) -> bool:
@@ -278,7 +275,9 @@ class _MessageDeletedRules(DeletionRules[MessageDeleted]):
         return message_trace_subject(event.message_id)
 
     def build_deletion_stub(self, event: Event, subject: str) -> MessageDeleted:
-        erased = _describe_erased(event) if isinstance(event, MessageAppended | MessageDeleted) else ErasedMessage()
+        erased = (
+            _describe_erased(subject, event) if isinstance(event, MessageAppended | MessageDeleted) else ErasedMessage()
+        )
         return MessageDeleted(**replacement_fields(event), message_id=subject, **erased._asdict())
 
     def import_outcome(self, session: SessionState | None, event: MessageDeleted, deleted_at_ms: int) -> Outcome:  # noqa: ARG002
@@ -312,7 +311,7 @@ class _MessageDeletedRules(DeletionRules[MessageDeleted]):
             session.next_ordinal += 1
         if message_id not in session.tombstones:
             session.tombstones.add(message_id)
-            session.new_tombstones[message_id] = ordinal, _describe_erased(message or event)
+            session.new_tombstones[message_id] = ordinal, _describe_erased(message_id, message or event)
             session.deletions += 1
         session.vectors_index = batch.log_index
         batch.mark_updated(session, event)
@@ -320,28 +319,26 @@ class _MessageDeletedRules(DeletionRules[MessageDeleted]):
         return Verdict(Outcome.UNKNOWN, 0) if message is None else Verdict(Outcome.ACCEPTED, batch.log_index)
 
 
-def _describe_erased(message: MessageState | MessageAppended | MessageDeleted) -> ErasedMessage:
+def _describe_erased(message_id: str, message: MessageState | MessageAppended | MessageDeleted) -> ErasedMessage:
     if isinstance(message, MessageDeleted):
-        return ErasedMessage(message.private, message.answer, message.link_hash)
+        return ErasedMessage._make(getattr(message, field) for field in ErasedMessage._fields)
     if isinstance(message, MessageState):
-        return outline_message(message).erased
-    return _describe_content(message, message)
+        return outline_message(message_id, message).erased
+    return _describe_content(message_id, message, message)
 
 
 def _describe_content(
-    message: MessageState | MessageAppended, content: MessageContent | MessageAppended
+    message_id: str, message: MessageState | MessageAppended, content: MessageContent | MessageAppended
 ) -> ErasedMessage:
-    """In doubt a reply is no answer, which only hides more. The fold must not parse a message as each version does."""
-    may_go_on = any(hint in (content.original or "") for hint in _STEP_HINTS)
-    is_answer = message.role == "assistant" and bool(content.text) and not may_go_on
-    link = read_link(content.original) if is_answer or message.private else None
-    return ErasedMessage(message.private, is_answer, None if link is None else hash_link(link))
+    return describe_place(
+        ErasableMessage(message_id, message.role, content.name, content.text, content.original, message.private)
+    )
 
 
 def _remove_message(batch: BatchState, session: SessionState, message_id: str, message: MessageState) -> None:
     session.message_count -= 1
     session.token_count -= message.tokens
-    session.text_bytes -= outline_message(message).text_bytes
+    session.text_bytes -= outline_message(message_id, message).text_bytes
     session.pending_embeddings -= message.embedding == EMBEDDING_PENDING
     session.abandoned_embeddings -= message.embedding == EMBEDDING_ABANDONED
     if session.new_vectors.pop(message.ordinal, None) is None and message.vectors_index:

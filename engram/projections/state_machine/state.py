@@ -73,6 +73,11 @@ class ErasedMessage(NamedTuple):
     private: bool = False
     answer: bool = False
     link_hash: int | None = None
+    role: Role | None = None
+    off_the_record: bool = False
+    speaker_hash: int | None = None
+    call_hashes: tuple[int, ...] = ()
+    result_hash: int | None = None
 
 
 class MessageContent(NamedTuple):
@@ -81,6 +86,7 @@ class MessageContent(NamedTuple):
     text: str
     data: str | None
     original: str | None
+    name: str | None
 
 
 class ContentOutline(NamedTuple):

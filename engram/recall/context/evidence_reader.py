@@ -16,6 +16,7 @@ from engram.recall.context.layout.reply_remarks import read_short_link
 from engram.recall.context.selection.exchanges import group_partners
 from engram.recall.context.threads import run_on_messages
 from engram.recall.hits.search_types import PleaHit, SearchHit, SearchResult
+from engram.recall.index.session import IS_PRIVATE
 from engram.recall.ranking.scope_rows import IS_LINKED
 
 
@@ -57,6 +58,7 @@ async def read_evidence(
         is_mere_reply=inputs.question is not None and inputs.question.is_mere_reply,
         without=inputs.request.without,
         private=inputs.request.private,
+        of_other_speakers=await _read_other_speakers(reads, inputs, proposed),
         other_prompts=await _read_other_prompts(reads, sources, selection.matches),
         outdated=noted.outdated | ended_sources,
         delicate=noted.delicate,
@@ -101,6 +103,22 @@ async def _read_ended_sources(reads: ContextReads, inputs: ContextInputs, hits: 
     with_records = {row.session_key: row for row in sessions if row is not None and row.record_count}
     ended = await read_ended_sources(reads, inputs, with_records.values())
     return {message_key(hit.message) for hit in hits if (hit.session.session_id, hit.message.message_id) in ended}
+
+
+async def _read_other_speakers(
+    reads: ContextReads, inputs: ContextInputs, hits: Sequence[SearchHit]
+) -> set[MessageKey]:
+    """Return the keys of what is private to other speakers, in the sessions of the private hits."""
+    finder = inputs.sources.others_finder
+    if finder is None or inputs.request.private == "never":
+        return set()
+    private = sorted((hit for hit in hits if hit.flags & IS_PRIVATE), key=lambda hit: hit.message.ordinal)
+    last_hits = {hit.session.session_key: hit for hit in private}
+    return {
+        (session_key, ordinal)
+        for session_key, hit in last_hits.items()
+        for ordinal in await reads.find_ordinals(hit.session, hit.message.ordinal + 1, finder)
+    }
 
 
 async def _read_other_prompts(

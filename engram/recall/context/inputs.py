@@ -19,9 +19,11 @@ from engram.files.records import FileOwner, list_readable_owners
 from engram.projections.primary.cache import ResultCache
 from engram.projections.primary.conversation import Conversation
 from engram.projections.primary.note_queries import NoteOwner
+from engram.projections.primary.private_exchanges import OtherSpeakersFinder
 from engram.projections.primary.rows import FactRow, MessageKey, MessageRow, NoteRow, RecordRow, SessionRow, SummaryRow
 from engram.projections.primary.session_selection import SessionSelection, select_sessions
 from engram.projections.primary.speaker_role import has_user_text
+from engram.projections.primary.turns import is_request
 from engram.projections.primary.utc_offsets import StampedTime
 from engram.projections.primary.wide_scope import WideScope
 from engram.recall.context.conversation_reader import (
@@ -134,6 +136,8 @@ class ContextSources(NamedTuple):
     """Those with the files of the user and of the agent."""
     shared: Mapping[str, SharedMemory] = {}
     """By their users: those whose sessions are in `scope` and `file_sessions`."""
+    others_finder: OtherSpeakersFinder | None = None
+    """For the person who has spoken last; None if an app asks outside any conversation."""
 
     def add_shared(self, shared: Mapping[str, SharedMemory]) -> ContextSources:
         """Return the sources with the messages and files of shared memories."""
@@ -298,6 +302,9 @@ class SourceLoader(NamedTuple):
     async def _load_for_session(self, session_id: str, request: ContextRequest) -> ContextSources:
         conversation, messages = await self.load_conversation(session_id, request)
         session = conversation.session
+        others_finder = _build_others_finder([*conversation.earlier_question, *conversation.recent])
+        if request.prompt is None:  # a prompt reads its window by itself
+            messages = await self._drop_other_speakers(messages, session, others_finder)
         agent_id = session.agent_id if request.same_agent else None
         scope = await self._read_scope(session, request.scope, agent_id)
         known = scope if request.scope == "user" and agent_id is None else None
@@ -323,7 +330,16 @@ class SourceLoader(NamedTuple):
             task=messages.task,
             latest=conversation.recent,
             file_sessions=await self._read_file_sessions(request, session.user_id, [session.agent_id], known),
+            others_finder=others_finder,
         )
+
+    async def _drop_other_speakers(
+        self, messages: ConversationMessages, session: SessionRow, finder: OtherSpeakersFinder
+    ) -> ConversationMessages:
+        hidden = set(await self.reads.find_ordinals(session, session.next_ordinal, finder))
+        if not hidden:
+            return messages
+        return ConversationMessages._make([each for each in part if each.ordinal not in hidden] for part in messages)
 
     async def _load_for_owner(self, owner: ContextOwner, request: ContextRequest) -> ContextSources:
         sessions, agent_ids = await self._read_owner_sessions(owner), [owner.agent_id, *owner.other_agent_ids]
@@ -331,6 +347,7 @@ class SourceLoader(NamedTuple):
         home = await self._read_home(owner.user_id, known)
         # An agent's sessions have the facts and instructions of many users, and none of those apply.
         own = () if owner.user_id is None else sessions
+        previous_turns = await self._read_previous_turns(owner, request.conversation)
         return ContextSources(
             scope=request.without.narrow_scope(sessions),
             time_zone=await self.infer_owner_time_zone(owner.user_id, sessions, request.time_zone),
@@ -341,7 +358,8 @@ class SourceLoader(NamedTuple):
             ],
             own_session_keys=[row.session_key for row in own],
             note_owner=find_note_owner(self.tenant, owner.user_id, None, known),
-            previous_turns=await self._read_previous_turns(owner, request.conversation),
+            previous_turns=previous_turns,
+            others_finder=_build_others_finder(previous_turns) if previous_turns else None,
             file_sessions=await self._read_file_sessions(request, owner.user_id, agent_ids, known),
         )
 
@@ -400,6 +418,10 @@ class SourceLoader(NamedTuple):
             return sorted(rows, key=attrgetter("session_key"))
         visible = self.reach.intersect(SessionRestriction(user_id=owner.user_id, agent_id=owner.agent_id))
         return await read_sessions_within(self.reads, self.tenant, visible)
+
+
+def _build_others_finder(messages: Sequence[MessageRow]) -> OtherSpeakersFinder:
+    return OtherSpeakersFinder.for_speaker_of(next(filter(is_request, reversed(messages)), None))
 
 
 async def read_sessions_within(

@@ -221,7 +221,8 @@ class ContextSteps:
         result: SearchResult,
     ) -> Recalled:
         notes = recalled.notes
-        present = inputs._replace(question=question)
+        sources = inputs.sources._replace(others_finder=recalled.inputs.sources.others_finder)
+        present = inputs._replace(question=question, sources=sources)
         evidence = await self._read_evidence(present, result, recalled.instructions, notes)
         # `recalled` has the pleas for the conversation already.
         admission = Admission(evidence._replace(pleas=evidence.pleas._replace(latest_ms=0)), inputs.count_tokens)

@@ -7,9 +7,10 @@ from typing import Final, NamedTuple
 from msgspec.structs import replace
 
 from engram.chat_formats.decoding import decode_once
+from engram.projections.primary.private_exchanges import OtherSpeakersFinder
 from engram.projections.primary.rows import MessageRow, SessionRow
 from engram.projections.primary.speaker_role import speaker_role
-from engram.projections.primary.turns import CallFinder
+from engram.projections.primary.turns import CallFinder, is_request
 from engram.recall.context.conversation_reader import LOOK_BACK_MESSAGES
 from engram.recall.context.inputs import ContextInputs, ContextSources
 from engram.recall.context.packing.response import Context
@@ -20,7 +21,7 @@ from engram.recall.context.threads import run_packing
 from engram.recall.prompt.arguments import build_arguments
 from engram.recall.prompt.budget import Reservation, Stock, divide_budget, is_short, measure_shared_room
 from engram.recall.prompt.chat.chat import WINDOW_COUNT_MAX, Chat, OpenTurn, prepare_chat
-from engram.recall.prompt.chat.history import follow_links, mark_old_turns, read_history
+from engram.recall.prompt.chat.history import follow_links, mark_old_turns, mark_other_speakers, read_history
 from engram.recall.prompt.chat.sensitive_turns import SensitiveMessageFinder
 from engram.recall.prompt.chat.turns import ChatTurnReader
 from engram.recall.prompt.memory.first_block import FirstBlockBuilder
@@ -86,10 +87,11 @@ async def draft_prompt(turns: ChatTurnReader, request: ContextRequest, prompt: P
     max_tokens = request.max_tokens
 
     # 2. Read the chat up to there.
-    sources = await _load_sources(steps, request)
+    sources = await _load_sources(steps, request, turn.question)
     messages_max = 4 * (prompt.window_count or WINDOW_COUNT_MAX)
     history = await read_history(steps.loader.reads, sources, turn.question, max_tokens, messages_max)
     history = await mark_old_turns(history, steps, sources.session, request.private)
+    history = await mark_other_speakers(history, steps, sources)
     history = await follow_links(history, steps, turn.question, request.private)
     if history.thread is not None:
         sources = sources._replace(thread=history.thread.messages)
@@ -130,10 +132,15 @@ def _build_response(draft: PromptDraft, conversation: list[MessageRow]) -> Conte
     return replace(context, arguments=arguments, index=draft.log_index)
 
 
-async def _load_sources(steps: ContextSteps, request: ContextRequest) -> ContextSources:
+async def _load_sources(steps: ContextSteps, request: ContextRequest, question: MessageRow | None) -> ContextSources:
     """Load them with as many messages as Redis keeps for a prompt."""
     count = 2 * steps.loader.short_term_count + LOOK_BACK_MESSAGES
-    return await steps.loader._replace(short_term_count=count).load(request)
+    sources = await steps.loader._replace(short_term_count=count).load(request)
+    if question is None or not is_request(question):
+        return sources
+    return sources._replace(
+        others_finder=OtherSpeakersFinder.for_speaker_of(question)
+    )  # a colleague may have written since
 
 
 def _choose_beginning(beginnings: Sequence[Beginning], room: TurnRoom) -> tuple[Beginning, int]:

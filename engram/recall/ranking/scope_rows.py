@@ -204,7 +204,7 @@ class ScopeFrame:
             for row in np.flatnonzero(is_result).tolist():
                 if (call := self.find_call(row)) is not None:
                     calls[row] = call
-        return Replies(kinds, parents, calls, self.starts)
+        return Replies(kinds, self.ordinals, parents, calls, self.starts)
 
     def _find_parents(self) -> Numbers:
         """A link to a message without a row, such as a picture, counts as none."""

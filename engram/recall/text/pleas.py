@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import Final
 from zlib import crc32
 
+from engram.chat_formats.off_the_record import find_off_the_record
 from engram.events import Role
 from engram.inference.lexicon import get_lexicon
 from engram.projections.primary.rows import MessageRow
@@ -37,13 +38,6 @@ NEUTRAL: Final = 64
 POSSIBLE: Final = 62
 LIKELY: Final = 68
 
-_OFF_THE_RECORD: Final = re.compile(
-    r"""(?: ^\W?                                        # Off the record, I ...
-          | [.,!?(]\ ?                                  # Well, off the record: ...
-          | \b(?:is|s|this|that|it|strictly|but)\       # This is off the record
-        ) off[ -]the[ -]record\b""",
-    re.IGNORECASE | re.VERBOSE,
-)
 _FRAME_WORDS: Final = frozenset(
     {"that", "that's", "this", "it", "it's", "is", "was", "all", "keep", "please", "strictly", "ok", "by", "the", "way"}
 )
@@ -59,7 +53,7 @@ _reply_weights = array("b", FILE.read_bytes()[BUCKETS:])
 
 def is_off_the_record(text: str) -> bool:
     """Return whether a user's message says near its start that it is off the record, and tells something."""
-    match = _find_off_the_record(text)
+    match = find_off_the_record(text)
     if match is None:
         return False
     rest = text[: match.start()] + text[match.end() : match.end() + CHARACTERS_MAX]
@@ -71,18 +65,13 @@ def asks_off_the_record(message: MessageRow) -> bool:
     return has_user_text(message) and is_off_the_record(message.text)
 
 
-def _find_off_the_record(text: str) -> re.Match[str] | None:
-    start = text[:CHARACTERS_MAX]
-    return _OFF_THE_RECORD.search(start) if "record" in start.lower() else None
-
-
 def rate_plea(text: str, role: Role) -> int:
     """Return how sure it is that a user's message has a plea; for a reply, what it adds to that."""
     if role == "assistant":
         return _rate_text(text, role)
     if role != "user":
         return 0
-    if _find_off_the_record(text):
+    if find_off_the_record(text):
         return RATING_MAX
     ratings = [_rate_text(each, role) - SENTENCE_DISCOUNT for each in _split_edges(text) if each != text]
     if len(text) <= CHARACTERS_MAX:

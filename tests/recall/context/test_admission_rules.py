@@ -18,7 +18,7 @@ from tests.recall.rows import TOKENS, message, session
 @pytest.fixture
 def evidence():
     secrets = Secrets((), (), None, 0, masks_codes=False, by_shape=False)
-    return Evidence(1, (), False, NO_EXCLUSIONS, "never", (), (), (), secrets, Wishes({}, (), {}, {}), Pleas(), {})  # noqa: FBT003
+    return Evidence(1, (), False, NO_EXCLUSIONS, "never", (), (), (), (), secrets, Wishes({}, (), {}, {}), Pleas(), {})  # noqa: FBT003
 
 
 @pytest.mark.parametrize("kind", ["match", "turn", "long_answer", "guess", "partner", "plea"])

@@ -22,6 +22,8 @@ class Evidence(NamedTuple):
     """Whether the question only agrees or chooses."""
     without: Exclusions
     private: PrivateMode
+    of_other_speakers: Collection[MessageKey]
+    """What is private to others than the person who asks."""
     other_prompts: Collection[MessageKey]
     """The system prompts of other sessions, if this one has its own."""
     outdated: Collection[MessageKey]

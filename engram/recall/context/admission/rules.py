@@ -119,6 +119,12 @@ PLEA_SUBJECTS: Final[tuple[LineKind, ...]] = (
 
 RULES: Final = (
     Rule("excluded", get_args(MessageKind), _withhold_if(_is_excluded)),
+    Rule(
+        "other_speaker",
+        get_args(MessageKind),
+        _withhold_if(lambda line, evidence: line.key in evidence.of_other_speakers),
+        IS_PRIVATE,
+    ),
     Rule("private", (*_MEMORIES, "turn"), _withhold_if(_is_private), IS_PRIVATE),
     Rule("off_the_record", _MEMORIES, _withhold_if(_is_off_the_record), OFF_THE_RECORD),
     Rule("other_prompt", _MATCHES, _withhold_if(lambda line, evidence: line.key in evidence.other_prompts)),

@@ -70,6 +70,7 @@ REASONS_BY_RULE: Final[Mapping[str, Literal["other_prompt", "private"]]] = {
     "other_prompt": "other_prompt",
     "private": "private",
     "off_the_record": "private",
+    "other_speaker": "private",
     "secret": "private",
 }
 """What the other rules of admission withhold is listed only by `explain`."""

@@ -1,4 +1,4 @@
-"""The old turns that leave the window of a default session, and are recalled through admission instead. Pure."""
+"""The turns that leave a window: what is private to another speaker, and old ones of a default session, which admission decides. Pure."""
 
 from collections.abc import Collection, Sequence
 from itertools import pairwise
@@ -32,11 +32,13 @@ class HiddenTurns(NamedTuple):
     """The same for the messages that admission may mask or withhold."""
     running_start: int = 0
     """The ordinal from which on a person's message is shown as it was said."""
+    of_others: Collection[int] = ()
+    """The ordinals before the question of what is private to other speakers."""
 
     @property
     def has_marks(self) -> bool:
         """Whether anything may be hidden."""
-        return bool(self.private or self.sensitive)
+        return bool(self.private or self.sensitive or self.of_others)
 
     def select(self, spoken: Sequence[SpokenPost]) -> set[int]:
         """Return the ordinals to hide: the marked messages with their requests and replies, but no colleague's message."""
@@ -50,7 +52,7 @@ class HiddenTurns(NamedTuple):
         requests = replies.requests[sensitive]
         marked[sensitive] = True
         marked[requests[requests != NO_ROW]] = True
-        hidden = set(ordinals[replies.spread(marked)].tolist())
+        hidden = set(ordinals[replies.spread(marked)].tolist()).union(self.of_others)
         for earlier, later in pairwise(spoken):
             if earlier.post.ordinal in hidden and _is_attachment(later, earlier):
                 hidden.add(later.post.ordinal)

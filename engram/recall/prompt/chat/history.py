@@ -51,6 +51,16 @@ async def mark_old_turns(
     return history._replace(hidden=HiddenTurns(marks, sensitive, end))
 
 
+async def mark_other_speakers(history: History, steps: ContextSteps, sources: ContextSources) -> History:
+    """Return the history with the marks of what is private to others than the person who asks."""
+    if not history.messages or sources.session is None or sources.others_finder is None:
+        return history
+    ordinals = await steps.loader.reads.find_ordinals(
+        sources.session, history.messages[-1].ordinal + 1, sources.others_finder
+    )
+    return history._replace(hidden=history.hidden._replace(of_others=ordinals))
+
+
 async def follow_links(
     history: History, steps: ContextSteps, question: MessageRow | None, private: PrivateMode
 ) -> History:
@@ -63,6 +73,8 @@ async def follow_links(
     thread = await steps.loader.reads.thread(question, asks_off_the_record)
     if thread is None:
         return history
+    if thread.parent.ordinal in history.hidden.of_others:
+        private = "never"
     admit = partial(admit_thread, thread, private, mask_by_shape=steps.mask_codes)
     return history._replace(thread=await run_on_messages(admit, thread.messages))
 
