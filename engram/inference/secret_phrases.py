@@ -6,7 +6,6 @@ password: "too short", "printed on the router". In doubt it is a secret.
 
 import re
 from collections.abc import Iterator, Sequence
-from functools import cache
 from itertools import dropwhile, takewhile
 from typing import Final
 
@@ -109,6 +108,9 @@ _PROSE = re.compile(r"(?: |['\u2019])[^\W\d]")
 _THING = re.compile(r"(?:an?|the) (\w{3,40}+)")
 _WORD_WITH_DIGITS = re.compile(r"[^\W\d_]{4,40}+\d\S*+")
 _OWN = re.compile(r"(?i)\b(?:my|our) (?:[\w'+-]++ ){0,3}\Z")
+
+_ENGLISH_WORDS: Final = frozenset(ENGLISH_FILE.read_text("ascii").split())
+"""Read at import, since a first use may be on the event loop."""
 
 
 def _split(words: str) -> frozenset[str]:
@@ -332,7 +334,7 @@ def _is_long_run(words: Sequence[str]) -> bool:
 
 def _is_common(word: str) -> bool:
     plain = word.lower()
-    is_english = not _load_english_words().isdisjoint((plain, plain.removesuffix("s")))
+    is_english = not _ENGLISH_WORDS.isdisjoint((plain, plain.removesuffix("s")))
     return is_english or (plain.isalpha() and get_lexicon().foreign_language_score(plain) > 0)
 
 
@@ -357,7 +359,7 @@ def _is_quality(word: str) -> bool:
         return False
     if _is_derived(plain) or _COMPOUND_ADJECTIVE.fullmatch(plain):
         return True
-    is_foreign = plain.isalpha() and plain not in _load_english_words()
+    is_foreign = plain.isalpha() and plain not in _ENGLISH_WORDS
     found = get_lexicon().find_words(plain) if is_foreign else []
     meanings = found[0].meanings[:3] if len(found) == 1 and len(plain) - len(found[0].text) <= 1 else ()
     return any(meaning in _QUALITIES or meaning.endswith("ed") for meaning in meanings)
@@ -367,13 +369,8 @@ def _is_derived(word: str) -> bool:
     """The words "changing" and "guessable" come from a verb; "pudding" and "dragonfly" only end like them."""
     if (match := _ADJECTIVE.fullmatch(word)) is None:
         return False
-    stem, english = match[1], _load_english_words()
+    stem, english = match[1], _ENGLISH_WORDS
     if stem is None:
         return True
     stems = {stem, f"{stem}e", f"{stem}ed", f"{stem.removesuffix('i')}y", f"re{stem}", f"re{stem}e"}
     return not english.isdisjoint(stems) or (stem[-1] == stem[-2] and stem[:-1] in english)
-
-
-@cache
-def _load_english_words() -> frozenset[str]:
-    return frozenset(ENGLISH_FILE.read_text("ascii").split())
