@@ -109,6 +109,9 @@ class InMemorySessionStore(PrimaryStore):
         assert getattr(query, "func", None) is recall_vectors.has_any
         return False
 
+    async def find_ordinals(self, *_: object, **__: object) -> Sequence[int]:
+        return ()
+
     async def derive_from_notes(self, *_: object, **__: object) -> None:
         return None
 

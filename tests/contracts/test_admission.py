@@ -215,7 +215,7 @@ def test_exact_words_and_counts_do_not_tell_what_is_hidden(user, question, exact
 def test_the_app_can_open_private_messages_to_look_ups_but_not_those_off_the_record(user, look_up):
     result = look_up(user, {"since": "2026"}, private="always")["result"]
 
-    assert ("marmalade" in result, "Initech" in result) == (True, False)
+    assert ("Gotham" in result, "Initech" in result) == (True, False)
 
 
 def test_a_reply_stays_private_without_the_text_of_its_request(user):

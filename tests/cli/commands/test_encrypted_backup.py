@@ -113,5 +113,5 @@ def test_encrypted_backup_in_a_folder_gets_the_age_suffix(folder: DataFolder, ru
 
     assert run("backup", "--encrypt-to", str(keys / "office.pub"), str(keys / "shelf")).code == 0
 
-    [path] = (keys / "shelf").iterdir()
-    assert path.name.endswith(".backup.age")
+    names = sorted(path.name.partition(".")[2] for path in (keys / "shelf").iterdir())
+    assert names == ["backup.age", "backup.deletions.age"]

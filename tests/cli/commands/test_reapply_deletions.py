@@ -122,7 +122,8 @@ def test_deletions_are_exported_without_content(past: Past) -> None:
     events = [event for line in lines[1:-1] for event in line["events"]]
 
     assert {event["type"] for event in events} == {"SessionDeleted", "MessageDeleted", "FactUnpinned"}
-    assert {name for event in events for name in event} == {"type", "session_id", "at_ms", "message_id", "fact_id"}
+    fields = {name for event in events for name in event}
+    assert fields == {"type", "session_id", "at_ms", "message_id", "role", "fact_id"}
 
 
 def edited(path: Path, change: Callable[[ExportHeader], ExportHeader], events: Sequence[Event]) -> None:
