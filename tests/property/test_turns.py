@@ -215,6 +215,22 @@ def test_a_mark_reaches_its_replies(messages, erased, private, as_stubs):
     assert query_session(messages, compare_pages, erased, as_stubs=as_stubs) == private
 
 
+@pytest.mark.parametrize(
+    ("messages", "erased"),
+    [
+        ([SECRET, REPLY, HELLO, link(CALL, 0), RESULT], 3),
+        ([SECRET, link(REPLY, 0), HELLO, REPLY, HELLO, link(REPLY, 1)], 1),
+    ],
+    ids=["a call", "an answer"],
+)
+def test_a_reply_stays_off_the_record_without_the_message_that_links_it(messages, erased):
+    def read_last_flags(connection, key, _rows):
+        rows = recall_page(connection, key, 0, len(messages))
+        return build_scope_frame([build_index(rows)]).exchange_flags[-1]
+
+    assert query_session(messages, read_last_flags, [erased]) & OFF_THE_RECORD
+
+
 @pytest.mark.parametrize("api", FORMATS)
 def test_words_before_a_look_up_are_no_answer(api):
     step = drop_placeholders(write_step(api, [call_tool(query="notice")], "Let me look."))

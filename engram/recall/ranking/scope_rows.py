@@ -258,12 +258,29 @@ class ScopeFrame:
         """The flags, with `OFF_THE_RECORD` also on replies, and with those that no index stores."""
         is_open = self.by_assistant & _has_flag(self.flags, IS_QUESTION) & (self.follow_ups == NO_ROW)
         flags: Uint32s = np.where(is_open, self.flags | IS_OPEN_QUESTION, self.flags)
-        flags |= np.uint32(OFF_THE_RECORD) * self.replies.spread(_has_flag(self.flags, OFF_THE_RECORD))
+        flags |= np.uint32(OFF_THE_RECORD) * self.replies.spread(self._mark_off_the_record())
         if self.replies.has_links:
             flags |= np.uint32(IS_LINKED) * (self.replies.parents != NO_ROW)
         if self.has_actions:
             flags |= np.uint32(IS_ACTION) * self.is_action | np.uint32(NEEDS_LABEL) * self._mark_scattered_actions()
         return flags
+
+    def _mark_off_the_record(self) -> Booleans:
+        """Return the rows that say so, and the later replies in their sessions whose call or parent is erased.
+
+        An index has no erased messages, so it cannot tell what those replies belong to.
+        """
+        marked = _has_flag(self.flags, OFF_THE_RECORD)
+        if not marked.any():
+            return marked
+        latest = np.maximum.accumulate(np.where(marked, np.arange(len(marked)), NO_ROW))
+        follows_mark = latest >= np.repeat(self.starts[:-1], self.sizes)
+        is_orphan = (self.link_distances != 0) & (self.replies.parents == NO_ROW)
+        is_result = (self.call_ids > ANY_CALL) & ~self.has_call
+        for row in np.flatnonzero(is_result & follows_mark).tolist():
+            is_orphan[row] |= self.find_call(row) is None
+        may_be_marked: Booleans = marked | (is_orphan & follows_mark & self.replies.is_reply)
+        return may_be_marked
 
     def _mark_scattered_actions(self) -> Booleans:
         """Return all actions but the single calls that their results follow at once."""
