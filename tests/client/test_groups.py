@@ -388,3 +388,13 @@ def test_the_answer_to_an_edited_private_question_stays_in_its_speakers_chat(cha
     channel.add("When?", name=name)
 
     assert "It will heal" in show(channel.prompt()["messages"])
+
+
+@pytest.mark.parametrize("name", ["Ann", "Bob"])
+def test_the_replacement_of_a_private_message_is_only_for_the_same_speaker(channel: Session, name: str) -> None:
+    channel.add("My salary is 19,000 euros.", name="Ann", id="typo", private=True)
+    channel.rewind("typo", replacement=[{"role": "user", "content": "My salary is 91,000 euros."}])
+
+    shown = is_salary_shown(channel, name)
+
+    assert shown == [name == "Ann"] * len(shown)

@@ -44,9 +44,13 @@ class PrivateMarks(MemoryWriter):
     async def mark_replacement(
         self, session: SessionRow, replaced: MessageRow, drafts: Sequence[MessageDraft]
     ) -> Sequence[MessageDraft]:
-        """Return the drafts that replace a message, with the mark if that was private. One with `private: false` stays public."""
+        """Return the drafts that replace a message, with the mark if that was private. One with `private: false` stays public.
+
+        A person's private draft without a name also gets that of the replaced message, or it would be for every speaker.
+        """
         if await self._services.reads.run_query(partial(is_in_private_exchange, message=replaced)):
             private = {draft.message_id for draft in drafts}
+            drafts = [_inherit_name(draft, replaced) for draft in drafts]
         elif any(map(_is_unmarked_answer, drafts)):
             private = await self._find_repeating(drafts, session, session.user_id, replaced.ordinal)
         else:
@@ -107,6 +111,11 @@ class PrivateMarks(MemoryWriter):
 
 def _is_unmarked_answer(draft: MessageDraft) -> bool:
     return draft.role == "assistant" and not draft.private
+
+
+def _inherit_name(draft: MessageDraft, replaced: MessageRow) -> MessageDraft:
+    is_same_speaker = draft.name is None and draft.role == replaced.role == "user"
+    return draft._replace(name=replaced.name) if is_same_speaker and draft.private is not False else draft
 
 
 def _build_row(draft: MessageDraft, session_key: int, ordinal: int) -> MessageRow:
