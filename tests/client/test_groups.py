@@ -398,3 +398,33 @@ def test_the_replacement_of_a_private_message_is_only_for_the_same_speaker(chann
     shown = is_salary_shown(channel, name)
 
     assert shown == [name == "Ann"] * len(shown)
+
+
+@pytest.mark.parametrize("name", ["Ann", "Bob"])
+def test_a_private_first_message_stays_before_a_cut_only_for_its_speaker(channel: Session, name: str) -> None:
+    channel.add_all([*SALARY, *chatter(), by(name, "Is the printer fixed?")])
+
+    text = show(channel.prompt(max_tokens=1_000)["messages"])
+
+    assert ("91,000" in text) == (name == "Ann")
+
+
+@pytest.mark.parametrize("name", ["Ann", "Bob"])
+def test_an_earlier_look_up_keeps_its_private_results_only_for_its_speaker(team: User, channel: Session, name) -> None:
+    team.session(f"other-{team.user_id}").add_all([*SALARY, *chatter()])
+    look_up = drop_placeholders(write_step("openai", [call_tool(query="salary")]))
+    for messages in [by("Ann", "Hello!")], look_up, [reply("Hello.")], [by(name, "Thanks!")]:
+        channel.add_all(messages)
+
+    prompt = channel.prompt(memory_tool=True, private="always", max_tokens=2_000)
+
+    assert ("91,000" in prompt.context.look_ups[0].result) == (name == "Ann")
+
+
+def test_a_look_up_is_for_the_speaker_of_its_question_whoever_has_written_since(team: User, channel: Session) -> None:
+    team.session(f"other-{team.user_id}").add_all(SALARY)
+    bob = channel.add("Hello!", name="Bob")
+    channel.add("Good morning.", name="Ann")
+    channel.add_all(drop_placeholders(write_step("openai", [call_tool(query="salary")])), reply_to=bob)
+
+    assert "91,000" not in show(channel.prompt(memory_tool=True, private="always")["messages"])

@@ -18,6 +18,7 @@ from engram.chat_formats.render import Dialect, Message
 from engram.errors import EngramError, InvalidError
 from engram.observability.analysis_failures import log_analysis_failure
 from engram.projections.primary.cache import MESSAGE_BYTES
+from engram.projections.primary.private_exchanges import OtherSpeakersFinder
 from engram.projections.primary.rows import MessageRow, message_key
 from engram.projections.primary.turns import find_turn_starts, is_answer
 from engram.recall.context.layout.render import build_conversation_section
@@ -180,7 +181,13 @@ class _ToolPromptReader:
         later_count = min(find_turn_starts(step.later), default=len(step.later))
         log_index = max(each.log_index for each in (*step.replies, *step.later[:later_count]))
         turns = self._turns._replace(reader=self._turns.get_reader(log_index), log_index=log_index)
-        key = self._build_key(draft, (await turns.find_turn_start(self._request)).request, log_index)
+        turn, request, _ = await turns.find_turn_start(self._request)
+        is_same_speaker = (
+            OtherSpeakersFinder.for_speaker_of(turn.question) == draft.recalled.inputs.sources.others_finder
+        )
+        if request.private == "always" and not is_same_speaker:  # they may have that speaker's private messages
+            return {}
+        key = self._build_key(draft, request, log_index)
         results: Mapping[CallKey, Result] | None = self._cache.get(key)
         if results is None:
             results = (await self._answer_turn(await draft_prompt(turns, self._request, self._prompt), {})).own

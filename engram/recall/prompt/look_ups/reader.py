@@ -94,7 +94,9 @@ async def _load_inputs(source: LookUpSource, shown: Shown) -> ContextInputs:
     request = prompted.request._replace(time_zone=prompted.sources.time_zone, without=NO_EXCLUSIONS)
     sources = (await loader.load(request)).add_shared(shared)
     recent = [message for message in prompted.sources.recent if message_key(message) in shown.whole]
-    sources = sources._replace(opening=prompted.sources.opening, recent=recent, task=())
+    sources = sources._replace(
+        opening=prompted.sources.opening, recent=recent, task=(), others_finder=prompted.sources.others_finder
+    )
     return prompted._replace(request=request, sources=sources, question=None)
 
 

@@ -21,11 +21,15 @@ EARLIER_SYSTEM_MESSAGES_MAX: Final = 16
 
 
 async def read_pin_candidates(reads: MessageReads, session: SessionRow, chat: Chat) -> list[MessageRow]:
-    """Return the first request, and the system messages that are not part of the opening."""
+    """Return the first request, and the system messages that are not part of the opening.
+
+    A request that is private to another speaker is none.
+    """
     end = chat.messages[-1].ordinal
     requests = await reads.find_ordinals(session, end, list_requests)
     system = await reads.find_ordinals(session, chat.messages[0].ordinal, list_system_messages)
-    ordinals = [*requests[:1], *(each for each in system[-EARLIER_SYSTEM_MESSAGES_MAX:] if each >= chat.opening_end)]
+    task = [each for each in requests[:1] if each not in chat.hidden.of_others]
+    ordinals = [*task, *(each for each in system[-EARLIER_SYSTEM_MESSAGES_MAX:] if each >= chat.opening_end)]
     earlier = await reads.messages_at([(session.session_key, each) for each in ordinals])
     return [*earlier, *(message for message in chat.messages if message.role == "system" and message.text)]
 
