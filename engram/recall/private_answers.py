@@ -36,7 +36,7 @@ def find_repeating_answers(
     for position, (row, post) in enumerate(zip(rows, posts, strict=True)):
         is_new = position >= len(sources.latest)
         is_private = row.private or row.ordinal in private_replies
-        if is_new and row.role == "assistant" and not is_private and chat.is_repeating(row):
+        if is_new and row.role == "assistant" and not is_private and chat.is_repeating(row, post):
             repeating.add(row.message_id)
         is_marked = is_new and (row.private or row.message_id in repeating)
         chat.add(row, post, is_marked=is_marked, is_private=is_private or is_marked)
@@ -77,12 +77,16 @@ class _Chat:
         self._numbers: list[int | None] = []
         """For each message so far, the number of its private text."""
         self._questions: list[Wording] = []
+        self._questions_by_id: dict[str, Wording] = {}
+        """Also those of earlier exchanges, to which an answer may link."""
         self._is_answered = False
 
-    def is_repeating(self, answer: MessageRow) -> bool:
+    def is_repeating(self, answer: MessageRow, post: Post) -> bool:
         """Return whether the next message repeats a private text, also in the arguments of its calls."""
         nearby = {number for number in self._numbers[-NEARBY_MESSAGES:] if number is not None}
         questions = self._questions[-NEARBY_MESSAGES:]
+        if (parent := self._questions_by_id.get(post.link or "")) is not None and parent not in questions:
+            questions.append(parent)
         return self._texts.is_repeated(read_wording(describe_message(answer)), questions, nearby)
 
     def add(self, row: MessageRow, post: Post, *, is_marked: bool, is_private: bool) -> None:
@@ -101,5 +105,6 @@ class _Chat:
                 number = self._texts.add(wording, is_answer=is_whole and row.role == "assistant")
         elif post.kind == PERSON and not is_private:
             self._questions.append(read_wording(row.text[:SOURCE_CHARACTERS_MAX]))
+            self._questions_by_id[row.message_id] = self._questions[-1]
             self._public.add(self._questions[-1])
         self._numbers.append(number)
