@@ -195,6 +195,7 @@ class TestCompose:
 
 @pytest.mark.node
 @pytest.mark.parametrize("path", COMPOSE_FILES)
+@pytest.mark.long  # only the long checks have Compose
 class TestAsComposeReadsThem:
     @pytest.mark.parametrize("overrides", [{}, {"PUBLISH_HOST": "10.0.0.5"}])
     def test_a_node_publishes_only_http_and_is_told_where(self, path: Path, overrides: dict[str, str]) -> None:
