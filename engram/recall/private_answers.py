@@ -85,7 +85,7 @@ class _Chat:
         """Return whether the next message repeats a private text, also in the arguments of its calls."""
         nearby = {number for number in self._numbers[-NEARBY_MESSAGES:] if number is not None}
         questions = self._questions[-NEARBY_MESSAGES:]
-        if (parent := self._questions_by_id.get(post.link or "")) is not None and parent not in questions:
+        if (parent := self._questions_by_id.get(post.link or "")) is not None:
             questions.append(parent)
         return self._texts.is_repeated(read_wording(describe_message(answer)), questions, nearby)
 

@@ -266,9 +266,9 @@ class ScopeFrame:
         return flags
 
     def _mark_off_the_record(self) -> Booleans:
-        """Return the rows that say so, and the later replies in their sessions whose call or parent is erased.
+        """Return the rows that say so, and the later replies in their sessions whose call or parent has no row.
 
-        An index has no erased messages, so it cannot tell what those replies belong to.
+        An index has neither erased messages nor bare pictures, so it cannot tell what those replies belong to.
         """
         marked = _has_flag(self.flags, OFF_THE_RECORD)
         if not marked.any():

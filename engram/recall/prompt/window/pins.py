@@ -23,7 +23,7 @@ EARLIER_SYSTEM_MESSAGES_MAX: Final = 16
 async def read_pin_candidates(reads: MessageReads, session: SessionRow, chat: Chat) -> list[MessageRow]:
     """Return the first request, and the system messages that are not part of the opening.
 
-    A request that is private to another speaker is none.
+    The first request is left out if it is private to another speaker.
     """
     end = chat.messages[-1].ordinal
     requests = await reads.find_ordinals(session, end, list_requests)
