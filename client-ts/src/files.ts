@@ -19,6 +19,11 @@ const UPLOAD_WORK_MS = 150_000;
 /** The content of a file. A string is its text, not a path. */
 export type FileContent = Blob | ArrayBuffer | ArrayBufferView | string;
 
+export interface FileAddOptions extends CallOptions {
+  /** false: throw a `ConflictError` if the name has other content. For a name that nobody chose, such as that of an upload. */
+  replaces?: boolean;
+}
+
 export interface FileSearchOptions extends CallOptions {
   /** Adds that agent's files to a user's. */
   agent_id?: string;
@@ -42,12 +47,13 @@ export class Files {
    * Store a file of up to 50 MiB in place of the one with the same name, and return when it can be found. After an error the old
    * version stays.
    */
-  async add(name: string, content: FileContent, options: CallOptions = {}): Promise<wire.FileStored> {
-    options = checkOptions("files.add", options);
+  async add(name: string, content: FileContent, options: FileAddOptions = {}): Promise<wire.FileStored> {
+    const { replaces, ...callOptions } = checkOptions("files.add", options, ["replaces", ...CALL_OPTIONS]);
     if (typeof name !== "string") {
       throw new InvalidError(`name is ${describeType(name)}; pass the name first, then the content`);
     }
-    const call = { ...options, route: routes.PUT_FILE, pathParams: [name], query: { ...this.#owner }, writtenIds: [name] };
+    const query = { ...this.#owner, replaces };
+    const call = { ...callOptions, route: routes.PUT_FILE, pathParams: [name], query, writtenIds: [name] };
     const headers = { "Content-Type": "application/octet-stream" };
     return await this.#transport.request({ ...call, headers, body: await toBytes(name, content), workMs: UPLOAD_WORK_MS });
   }

@@ -18,7 +18,7 @@ export type { Drafted, MessageReference, Role } from "./message_batches.ts";
 export * from "./errors.ts";
 export { Events } from "./events.ts";
 export type { PinOptions } from "./facts.ts";
-export { type FileContent, Files, type FileSearchOptions } from "./files.ts";
+export { type FileAddOptions, type FileContent, Files, type FileSearchOptions } from "./files.ts";
 export { Graph, type GraphOptions, SharedGraph } from "./graph.ts";
 export { Knowledge, type KnowledgeOptions, type Statement, type StatementOptions } from "./knowledge.ts";
 export { type AnswerOptions, Learning, type LearnOptions, type NoteKind, type NoteListOptions, Notes } from "./learning.ts";

@@ -4,7 +4,7 @@ import { CALL_OPTIONS, checkOptions, findUnknownOptions } from "./arguments.ts";
 import { type AsOf, type CallOptions, checkIdentifier, truncateQuery } from "./call.ts";
 import { InvalidError, UnavailableError } from "./errors.ts";
 import { PIN_OPTIONS, pinFact, type PinOptions, unpinFact } from "./facts.ts";
-import { type FileContent, Files } from "./files.ts";
+import { type FileAddOptions, type FileContent, Files } from "./files.ts";
 import type { Transport } from "./transport.ts";
 import { defaultSessionId } from "./identifiers.ts";
 import { Knowledge, USER_KNOWLEDGE_ROUTES } from "./knowledge.ts";
@@ -127,7 +127,7 @@ export class User {
   }
 
   /** Store a file, so that the user's contexts have its relevant passages. It is the same as `user.files.add`. */
-  async addFile(name: string, content: FileContent, options: CallOptions = {}): Promise<wire.FileStored> {
+  async addFile(name: string, content: FileContent, options: FileAddOptions = {}): Promise<wire.FileStored> {
     return await this.files.add(name, content, options);
   }
 

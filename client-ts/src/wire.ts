@@ -1996,6 +1996,8 @@ export interface FileStored {
   index: number;
   /** The label for where it came from, if an upload had one. */
   origin?: string | null;
+  /** The hash of the path that it came from; empty: it had none; null: it predates 0.9. */
+  path_hash?: string | null;
   /** How many parts of each kind were not read, such as `pictures` or `attachments`. */
   unread?: Record<string, number>;
   /** The version of the reader that made its text and passages. */
@@ -2044,6 +2046,8 @@ export interface FileView {
   index: number;
   /** The label for where it came from, if an upload had one. */
   origin?: string | null;
+  /** The hash of the path that it came from; empty: it had none; null: it predates 0.9. */
+  path_hash?: string | null;
   /** How many parts of each kind were not read, such as `pictures` or `attachments`. */
   unread?: Record<string, number>;
   /** The version of the reader that made its text and passages. */
@@ -2079,6 +2083,8 @@ export interface FileText {
   index: number;
   /** The label for where it came from, if an upload had one. */
   origin?: string | null;
+  /** The hash of the path that it came from; empty: it had none; null: it predates 0.9. */
+  path_hash?: string | null;
   /** How many parts of each kind were not read, such as `pictures` or `attachments`. */
   unread?: Record<string, number>;
   /** The version of the reader that made its text and passages. */

@@ -36,6 +36,19 @@ test("a text, bytes, a part of a buffer and a Blob are the same file", async () 
   assert.deepEqual(statuses, ["created", "unchanged", "unchanged", "unchanged", "unchanged"]);
 });
 
+test("other content under a name is refused with replaces: false, and an error page in any case", async () => {
+  const user = engram.user(uniqueId("ann"));
+  await user.addFile("pets.txt", CATS, { replaces: false });
+
+  await assert.rejects(user.addFile("pets.txt", "No cats.", { replaces: false }), {
+    name: "ConflictError",
+    code: "file_conflict",
+  });
+  await assert.rejects(user.addFile("pets.txt", "<html><h1>404 Not Found</h1></html>"), { code: "unreadable_file" });
+
+  assert.equal((await user.addFile("pets.txt", CATS, { replaces: false })).status, "unchanged");
+});
+
 test("files are listed, read, searched and forgotten only as a whole", async () => {
   const [user, agent_id] = [engram.user(uniqueId("ann")), uniqueId("shop")];
   const first = await user.files.add("flat/100% lease?.txt", CATS);

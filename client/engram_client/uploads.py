@@ -1,7 +1,9 @@
 """Reads the file that a caller wants to upload: from a path, from bytes or from an open file."""
 
+import hashlib
 import io
 import os
+import unicodedata
 from pathlib import Path
 from typing import IO, Final, NamedTuple
 
@@ -10,6 +12,8 @@ from engram_client.http.call import check_identifier
 
 UPLOAD_BYTES_MAX: Final = 50 * 1024 * 1024
 """A node's limit."""
+
+PATH_HASH_CHARACTERS: Final = 12
 
 FileSource = str | os.PathLike[str] | bytes | bytearray | memoryview | IO[bytes]
 """A path, the content, or a file that is open in binary mode."""
@@ -20,6 +24,8 @@ class Upload(NamedTuple):
 
     name: str
     data: bytes
+    path: str | None
+    """Its absolute path, if it is a file of this machine."""
 
 
 def read_upload(source: FileSource, name: str | None) -> Upload:
@@ -44,7 +50,22 @@ def read_upload(source: FileSource, name: str | None) -> Upload:
     while chunk := stream.read(UPLOAD_BYTES_MAX + 1 - len(data)):  # a pipe has no size, and may return less
         data += chunk
         _check_size(name, len(data))
-    return Upload(name, bytes(data))
+    return Upload(name, bytes(data), _find_path(stream))
+
+
+def hash_path(absolute_path: str, owner_id: str) -> str:
+    """Return the hash by which a node knows the path of a file. It is that of `engram add`, so both update a file."""
+    path = unicodedata.normalize("NFC", os.path.normcase(absolute_path))
+    return hashlib.sha256(f"{owner_id}\0{path}".encode(errors="surrogatepass")).hexdigest()[:PATH_HASH_CHARACTERS]
+
+
+def _find_path(stream: IO[bytes]) -> str | None:
+    """An upload in a web framework and a member of an archive have a `name`, too, which many different files can share."""
+    try:
+        path = os.path.abspath(stream.name)  # noqa: PTH100 - a link that leads to each new release stays the same path
+        return path if os.path.samestat(os.fstat(stream.fileno()), Path(path).stat()) else None
+    except (AttributeError, OSError, TypeError, ValueError):
+        return None
 
 
 def _choose_name(name: str | None, path: object) -> str:

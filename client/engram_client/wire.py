@@ -2057,6 +2057,8 @@ class FileStored(Result, frozen=True, kw_only=True, omit_defaults=True):
     index: int
     origin: str | None = None
     """The label for where it came from, if an upload had one."""
+    path_hash: str | None = None
+    """The hash of the path that it came from; empty: it had none; null: it predates 0.9."""
     unread: dict[str, int] = {}
     """How many parts of each kind were not read, such as `pictures` or `attachments`."""
     reader_version: int = 1
@@ -2108,6 +2110,8 @@ class FileView(Result, frozen=True, kw_only=True, omit_defaults=True):
     index: int
     origin: str | None = None
     """The label for where it came from, if an upload had one."""
+    path_hash: str | None = None
+    """The hash of the path that it came from; empty: it had none; null: it predates 0.9."""
     unread: dict[str, int] = {}
     """How many parts of each kind were not read, such as `pictures` or `attachments`."""
     reader_version: int = 1
@@ -2147,6 +2151,8 @@ class FileText(Result, frozen=True, kw_only=True, omit_defaults=True):
     index: int
     origin: str | None = None
     """The label for where it came from, if an upload had one."""
+    path_hash: str | None = None
+    """The hash of the path that it came from; empty: it had none; null: it predates 0.9."""
     unread: dict[str, int] = {}
     """How many parts of each kind were not read, such as `pictures` or `attachments`."""
     reader_version: int = 1

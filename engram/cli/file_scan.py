@@ -31,6 +31,8 @@ class LocalFile(NamedTuple):
     """The path on the command line that leads to it, resolved."""
     sha256: str = ""
     """Set by `inspect_file`."""
+    absolute_path: str = ""
+    """Set by `inspect_file`. Links are not followed."""
 
     @property
     def key(self) -> str:
@@ -128,7 +130,8 @@ def inspect_file(file: LocalFile) -> LocalFile | Omission:
         )
         if may_be_archive and size_bytes > FILE_BYTES_MAX:
             return Omission(file, "the file looks like an archive", "unsupported")
-        return file._replace(sha256=hashlib.sha256(read_file(file.path)).hexdigest())
+        absolute_path = os.path.abspath(file.path)  # noqa: PTH100 - a link keeps its own name
+        return file._replace(sha256=hashlib.sha256(read_file(file.path)).hexdigest(), absolute_path=absolute_path)
     except UnsupportedFormatError as error:
         return Omission(file, str(error) if file.is_argument else str(error).partition(";")[0], "unsupported")
     except (OSError, RequestError) as error:

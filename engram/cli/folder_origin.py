@@ -5,6 +5,7 @@ file that is written from the new location vouches for all the others, and a mov
 """
 
 import hashlib
+import os
 from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
@@ -14,6 +15,7 @@ from typing import Final
 from engram.api.schemas.files import FileView
 from engram.cli.file_scan import LocalFile, Scan
 from engram.cli.git_checkout import find_checkout
+from engram.files.names import normalize_name
 
 HASH_CHARACTERS: Final = 12
 UNKNOWN_FOLDER_ID: Final = "0" * HASH_CHARACTERS
@@ -40,11 +42,21 @@ def hash_location(folder: Path, owner_id: str) -> str:
     location = folder.as_posix()
     if checkout := find_checkout(folder):
         location = "/".join([checkout.read_address(), *folder.relative_to(checkout.root).parts])
-    return hashlib.sha256(f"{owner_id}\0{location}".encode(errors="surrogatepass")).hexdigest()[:HASH_CHARACTERS]
+    return _hash_for_owner(location, owner_id)
 
 
-def match_origins(scan: Scan, locations: Mapping[Path, str], stored: StoredFiles, *, is_forced: bool) -> Origins:
-    """Return which stored files are those of the folders, whose hashes are `locations`. If forced, all are."""
+def hash_path(absolute_path: str, owner_id: str) -> str:
+    """Return the hash by which a node knows the path of a file. It is that of `engram_client.uploads`, so both update a file."""
+    return _hash_for_owner(normalize_name(os.path.normcase(absolute_path)), owner_id)
+
+
+def match_origins(
+    scan: Scan, locations: Mapping[Path, str], stored: StoredFiles, *, owner_id: str, is_named: bool, is_forced: bool
+) -> Origins:
+    """Return which stored files are those of the folders, whose hashes are `locations`. If forced, all are.
+
+    Equal files alone do not show that a folder has moved, since two folders can be made from one template. It must be named, too.
+    """
     groups: defaultdict[str, defaultdict[str, dict[str, FileView]]] = defaultdict(lambda: defaultdict(dict))
     for key, view in stored.items():
         if "/" in key:
@@ -64,9 +76,8 @@ def match_origins(scan: Scan, locations: Mapping[Path, str], stored: StoredFiles
             compared = {
                 key: view for key, view in group.items() if skipped_keys.isdisjoint(list_ancestors(key))
             } or group
-            if not (
-                is_forced or location in known_locations or _is_copy(files, compared, is_strict=bool(known_locations))
-            ):
+            is_copy = (is_named or not known_locations) and _is_copy(files, compared, is_strict=bool(known_locations))
+            if not (is_forced or location in known_locations or is_copy or _shares_path(files, group, owner_id)):
                 if known_locations or not {file.key for file in files}.issuperset(compared):
                     continue
                 origins.unconfirmed_names.add(folder.name)
@@ -82,9 +93,20 @@ def list_ancestors(name: str) -> list[str]:
     return ["/".join(parts[: length + 1]) for length in range(len(parts))]
 
 
+def _hash_for_owner(location: str, owner_id: str) -> str:
+    return hashlib.sha256(f"{owner_id}\0{location}".encode(errors="surrogatepass")).hexdigest()[:HASH_CHARACTERS]
+
+
 def _parse_origin(view: FileView) -> tuple[str, str]:
     folder_id, _, location = (view.origin or "").partition(".")
     return (folder_id, location) if len(folder_id) == len(location) == HASH_CHARACTERS else (UNKNOWN_FOLDER_ID, "")
+
+
+def _shares_path(files: Sequence[LocalFile], stored: StoredFiles, owner_id: str) -> bool:
+    """Return whether a file was stored from where it is now. Unlike a location, a path stays if a link in it leads to a new release."""
+    return any(
+        stored[file.key].path_hash == hash_path(file.absolute_path, owner_id) for file in files if file.key in stored
+    )
 
 
 def _is_copy(files: Sequence[LocalFile], stored: StoredFiles, *, is_strict: bool) -> bool:

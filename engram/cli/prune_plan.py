@@ -1,8 +1,8 @@
 """What `engram add --prune` erases or renames, and when it must not. Pure.
 
 A renamed file takes the place of its old name in one write. A folder counts as the stored one if it has the same path,
-the same place in a clone of the same repository, or more than half of the stored files unchanged. The node gets only a
-hash of its location.
+the same place in a clone of the same repository, or, with `--name`, more than half of the stored files unchanged. The node
+gets only a hash of its location.
 """
 
 from collections import defaultdict

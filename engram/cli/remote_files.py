@@ -38,9 +38,17 @@ class RemoteFiles:
                 return files
             query["cursor"] = page.next_cursor
 
-    async def put(self, name: str, data: bytes, *, origin: str | None, old_name: str | None) -> FileStored:
+    async def put(
+        self, name: str, data: bytes, *, origin: str | None, path_hash: str | None, replaces: bool, old_name: str | None
+    ) -> FileStored:
         """Store a file, and erase the file `old_name` only if that succeeds."""
-        options = {field: value for field, value in (("origin", origin), ("old_name", old_name)) if value}
+        given = {
+            "origin": origin,
+            "path_hash": path_hash,
+            "replaces": None if replaces else "false",
+            "old_name": old_name,
+        }
+        options = {field: value for field, value in given.items() if value}
         body, query = RawBody("application/octet-stream", data), {**self._owner, **options}
         return await self._node.request_json("PUT", _build_path(name), FileStored, body, query=query, retry=self._retry)
 

@@ -40,6 +40,12 @@ _OTHER_SIGNATURES: Final[Mapping[str, tuple[int, bytes | tuple[bytes, ...]]]] = 
 
 DOCUMENT_SUFFIXES: Final = {"pdf", "doc", "docx", "ppt", "pptx", "xls", "xlsx", "odt", "odp", "ods", "rtf", "epub"}
 
+_BINARY_SUFFIXES: Final = DOCUMENT_SUFFIXES - {"doc", "xls", "rtf"}
+"""No text is such a file. Banks and wikis do export HTML, mail and plain text under the other three, and Office opens them."""
+
+_MARKDOWN_SUFFIXES: Final = {"md", "markdown", "mdx"}
+_HTML_SUFFIXES: Final = {"html", "htm", "xhtml"}
+
 # An XML declaration and comments may come first.
 _HTML_START: Final = re.compile(r"\A(?>\s|<\?xml[^<>]*>|<!--[^<>]*>)*+<(!doctype\s+html|html)[\s>]", re.IGNORECASE)
 
@@ -47,6 +53,21 @@ _HTML_START: Final = re.compile(r"\A(?>\s|<\?xml[^<>]*>|<!--[^<>]*>)*+<(!doctype
 _MAIL_HEADERS: Final = re.compile(r"\A(?:From .*\n)?(?>[!-9;-~]{1,78}:.*\n(?>[ \t].*\n)*+){2,}+(?:\r?\n|.*\Z)")
 _MAIL_FIELD: Final = re.compile(r"^(?:MIME-Version|Received|DKIM-Signature): ", re.IGNORECASE | re.MULTILINE)
 _MAIL_SUFFIXES: Final = {"eml", "mbox", "mht", "mhtml"}
+
+_FORMATS_BY_SUFFIX: Final[Mapping[str, FileFormat]] = {
+    "pdf": "pdf",
+    **dict.fromkeys(("doc", "docx", "docm", "dotx", "dotm"), "word"),
+    **dict.fromkeys(("ppt", "pptx", "pptm", "pps", "ppsx", "ppsm", "potx", "potm"), "powerpoint"),
+    **dict.fromkeys(("xls", "xlsx", "xlsm", "xlsb", "xltx", "xltm"), "excel"),
+    **dict.fromkeys(("odt", "odp", "ods", "ott", "otp", "ots"), "opendocument"),
+    "rtf": "rtf",
+    "epub": "epub",
+    **dict.fromkeys(_MARKDOWN_SUFFIXES, "markdown"),
+    **dict.fromkeys(_HTML_SUFFIXES, "html"),
+    **dict.fromkeys(_MAIL_SUFFIXES, "mail"),
+}
+
+_TEXT_DESCRIPTIONS: Final = {"text": "plain text", "html": "an HTML page", "mail": "a mail"}
 
 
 def parse_suffix(name: str) -> str:
@@ -59,7 +80,7 @@ def detect_format(name: str, data: bytes) -> Literal["text", "markdown"] | Parse
 
     Raises:
         UnsupportedFormatError: The file is neither text nor a document.
-        UnreadableFileError: It has the name of a document, but is binary data of no known kind.
+        UnreadableFileError: It has the name of a document, but is text, or binary data of no known kind.
     """
     suffix, start = parse_suffix(name), data[:1024]
     # Readers accept a PDF with other bytes before its header, but a text may also mention that header.
@@ -72,10 +93,22 @@ def detect_format(name: str, data: bytes) -> Literal["text", "markdown"] | Parse
             raise build_unsupported_error(description)
     text = decode_start(data)
     if text is not None:
-        return _detect_text_format(suffix, text)
+        text_format = _detect_text_format(suffix, text)
+        if suffix in _BINARY_SUFFIXES and text.removeprefix("\ufeff").strip():  # a blank file has an error of its own
+            raise UnreadableFileError(
+                f"the file is named .{suffix}, but is {_TEXT_DESCRIPTIONS[text_format]}, as after a failed download; "
+                "if this is the right content, give it a name that fits"
+            )
+        return text_format
     if suffix in DOCUMENT_SUFFIXES:
         raise UnreadableFileError(f"the file is damaged: it does not begin as a .{suffix} file does")
     raise build_unsupported_error("binary data")
+
+
+def contradicts_suffix(name: str, file_format: str) -> bool:
+    """Return whether the suffix of a name stands for another format. An unknown one, such as .csv or .py, stands for text."""
+    suffix = parse_suffix(name)
+    return bool(suffix) and file_format != _FORMATS_BY_SUFFIX.get(suffix, "text")
 
 
 def build_unsupported_error(description: str) -> UnsupportedFormatError:
@@ -89,8 +122,8 @@ def build_unsupported_error(description: str) -> UnsupportedFormatError:
 def _detect_text_format(suffix: str, start: str) -> Literal["text", "markdown", "html", "mail"]:
     start = start.removeprefix("\ufeff")
     match = _HTML_START.match(start)
-    if suffix in {"md", "markdown", "mdx"}:  # Markdown may begin with any tag, but not with a document type
+    if suffix in _MARKDOWN_SUFFIXES:  # Markdown may begin with any tag, but not with a document type
         return "html" if match and match[1].startswith("!") else "markdown"
     if (headers := _MAIL_HEADERS.match(start)) and (suffix in _MAIL_SUFFIXES or _MAIL_FIELD.search(headers[0])):
         return "mail"
-    return "html" if match or suffix in {"html", "htm", "xhtml"} else "text"
+    return "html" if match or suffix in _HTML_SUFFIXES else "text"

@@ -100,6 +100,7 @@ class FileHead(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     reader_version: int = 1
     unread: dict[str, int] = {}
     origin: str | None = None
+    path_hash: str | None = None
     is_superseded: bool = False
     """The file goes on under another spelling of its name. This head has no text, and only keeps the earlier versions."""
 
@@ -125,7 +126,11 @@ class _Part(msgspec.Struct, frozen=True):
 
 
 def build_file_drafts(
-    name: str, content: FileContent, previous: StoredFile | None = None, origin: str | None = None
+    name: str,
+    content: FileContent,
+    previous: StoredFile | None = None,
+    origin: str | None = None,
+    path_hash: str | None = None,
 ) -> list[RecordDraft]:
     """Return the records that put a file in place of its `previous` version, the head first.
 
@@ -147,6 +152,7 @@ def build_file_drafts(
         reader_version=content.reader_version,
         unread=content.unread,
         origin=origin,
+        path_hash=path_hash,
     )
     return _build_drafts(name, head, parts, previous)
 

@@ -3,6 +3,7 @@
 import gzip
 import io
 import os
+import zipfile
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -10,7 +11,7 @@ import httpx2
 import pytest
 
 from engram.limits import FILE_BYTES_MAX
-from engram_client import AsyncEngram, Engram, InvalidError, NotFoundError, TooLargeError, User
+from engram_client import AsyncEngram, ConflictError, Engram, InvalidError, NotFoundError, TooLargeError, User
 from engram_client.testing import Faulty
 from engram_client.uploads import UPLOAD_BYTES_MAX
 from tests.file_formats.samples import build_docx, build_pdf
@@ -86,11 +87,78 @@ def test_bytes_open_files_and_pipes_are_the_same_file(user: User, tmp_path: Path
     assert [each.status for each in results] == ["created", *["unchanged"] * 5]
 
 
+@pytest.fixture
+def invoices(tmp_path: Path) -> list[Path]:
+    paths = [tmp_path / year / "invoice.txt" for year in ("2025", "2026")]
+    for path in paths:
+        path.parent.mkdir()
+        path.write_text(f"The invoice of {path.parent.name}.")
+    return paths
+
+
+def test_a_file_from_another_path_needs_a_name(user: User, invoices: list[Path]) -> None:
+    old, new = invoices
+    user.add_file(old)
+
+    with pytest.raises(ConflictError, match=r"'invoice.txt' is stored already.*pass another name"):
+        user.add_file(new)
+
+    assert "2025" in user.files.read("invoice.txt").text
+    assert [user.add_file(new, name=name).status for name in ("2026.txt", "invoice.txt")] == ["created", "replaced"]
+    assert user.add_file(old, replaces=True).status == "replaced"
+
+
+def test_a_relative_path_counts_from_the_current_folder(
+    user: User, invoices: list[Path], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    old, new = invoices
+    monkeypatch.chdir(old.parent)
+    user.add_file("invoice.txt")
+    monkeypatch.chdir(new.parent)
+    old.write_text("Corrected.")
+
+    with pytest.raises(ConflictError):
+        user.add_file("invoice.txt")
+
+    with Path("../2025/invoice.txt").open("rb") as file:
+        assert user.add_file(file).status == "replaced"
+
+
+def test_a_link_that_leads_to_a_new_version_is_the_same_path(user: User, invoices: list[Path], tmp_path: Path) -> None:
+    link, statuses = tmp_path / "current", []
+    for path in invoices:
+        link.unlink(missing_ok=True)
+        link.symlink_to(path.parent)
+        statuses.append(user.add_file(link / "invoice.txt").status)
+
+    assert statuses == ["created", "replaced"]
+
+
+def test_the_name_of_a_stream_is_no_path(user: User) -> None:
+    def add_from_archive(text: str) -> None:
+        with zipfile.ZipFile(io.BytesIO(), "w") as archive:
+            archive.writestr("invoice.txt", text)
+            with archive.open("invoice.txt") as member:
+                user.add_file(member)
+
+    add_from_archive("120 euros")
+
+    with pytest.raises(ConflictError):
+        add_from_archive("450 euros")
+
+
+def test_a_path_is_not_sent(node: ServerProcess, wire: Faulty, http: httpx2.Client, invoices: list[Path]) -> None:
+    Engram(node.url, http=http).user("has a home").add_file(invoices[0])
+
+    [request] = wire.sent
+    assert invoices[0].parents[1].name not in f"{request.url} {request.headers}"
+
+
 def test_files_are_listed_read_and_forgotten(user: User) -> None:
     name = "flat/Zoë's 100% lease?.pdf"
     first = user.files.add(LEASE, name=name)
     user.files.add(b"Buy milk.", name="todo.txt")
-    user.files.add(b"The lease has ended.", name=name)
+    user.files.add(build_pdf(["The lease has ended."]), name=name)
 
     [listed] = user.files.list(prefix="flat/")
 

@@ -71,12 +71,34 @@ def test_each_dropped_file_gets_its_result(page: Page, node: ServerProcess, tmp_
 
     drop(page, ".drop", tmp_path / "folder", *(tmp_path / name for name in files))
 
-    results = ["this is a folder", "replaced", "damaged", "unchanged", "created; no text was found on 1 page"]
+    results = [
+        "this is a folder",
+        "another file is named",
+        "damaged",
+        "unchanged",
+        "created; no text was found on 1 page",
+    ]
     expect(page.locator(".uploads p")).to_contain_text(results)
     expect(locate_rows(page).get_by_role("link")).to_have_text(["changed.md", "same.md", "scan.pdf"])
     expect(locate_rows(page).nth(2)).to_contain_text("pdf · 3 pages (1 without text) · ")
-    assert call_api(node, "GET", "/files/changed.md?user_id=dora")["text"].strip() == "New."
+    assert call_api(node, "GET", "/files/changed.md?user_id=dora")["text"].strip() == "Old."
     check_looks(page, "files-dropped")
+
+
+def test_a_file_whose_name_is_taken_is_renamed_or_replaces_the_other(page: Page, node: ServerProcess) -> None:
+    put_file(node, "invoice.txt", b"2025", "user_id=finn")
+    open_screen(page, "#/users/finn")
+
+    for text in (b"2026", b"2025, corrected"):
+        page.locator("[type=file]").set_input_files({"name": "invoice.txt", "mimeType": "text/plain", "buffer": text})
+    first, second = page.locator(".uploads p").all()
+    first.get_by_label("Another name for invoice.txt").fill("invoice-2026.txt")
+    first.get_by_role("button", name="Add under this name").click()
+    second.get_by_role("button", name="Replace the stored file").click()
+
+    expect(page.locator(".uploads p")).to_contain_text(["created", "replaced"])
+    texts = [call_api(node, "GET", f"/files/{name}?user_id=finn")["text"] for name in list_names(node, "user_id=finn")]
+    assert texts == ["2026", "2025, corrected"]
 
 
 def test_a_file_that_is_too_large_gets_the_limit(page: Page, tmp_path: Path) -> None:

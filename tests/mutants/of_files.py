@@ -3,6 +3,7 @@
 from tests.mutants.mutant import Mutant
 
 _FILES = "tests/api/handlers/test_files.py"
+_VERSIONS = "tests/api/handlers/test_file_versions.py"
 
 MUTANTS = (
     Mutant(
@@ -28,6 +29,22 @@ MUTANTS = (
         "part_count: int = PARTS_MAX",
         "part_count: int = 0",
         (f"{_FILES}::test_forgetting_erases_every_version_and_the_name",),
+    ),
+    Mutant(
+        "files-of-another-path-replace",
+        "an invoice of another year replaces the stored one",
+        "engram/files/paths.py",
+        "uploaded_hash is not None and stored_hash in {None, uploaded_hash}",
+        "uploaded_hash is not None",
+        (f"{_VERSIONS}::test_a_file_from_another_place_replaces_nothing",),
+    ),
+    Mutant(
+        "files-error-page-replaces",
+        "an error page replaces a stored table",
+        "engram/api/memory/files.py",
+        "content.format != head.format and contradicts_suffix",
+        "content.format == head.format and contradicts_suffix",
+        (f"{_VERSIONS}::test_content_that_contradicts_its_extension_replaces_nothing",),
     ),
     Mutant(
         "files-take-the-whole-budget",

@@ -249,8 +249,16 @@ def _add_tools(server: MCPServer, tools: _ToolHandlers, prefix: str) -> None:
 
 
 def _add_file_tool(server: MCPServer, memory: MemoryTools, folder: Path, prefix: str) -> None:
-    async def add_file(path: Annotated[Text, Field(description="Of one file; absolute, or from that folder")]) -> str:
-        return await memory.files.add(folder, path)
+    async def add_file(
+        path: Annotated[Text, Field(description="Of one file; absolute, or from that folder")],
+        name: Annotated[OptionalText, _optional_text_field("Only if its own name is taken")] = None,
+        replaces: Annotated[
+            bool | SkipJsonSchema[None],
+            _optional_text_field("true: the user wants it in place of another file that has its name"),
+            BeforeValidator(parse_flag),
+        ] = None,
+    ) -> str:
+        return await memory.files.add(folder, path, clean_optional(name), replaces=bool(replaces))
 
     server.add_tool(
         _with_error_conversion(add_file, lambda error: ToolError(str(error))),

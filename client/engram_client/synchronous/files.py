@@ -5,7 +5,7 @@ from functools import partial
 from typing import Final
 
 from engram_client.concurrency import run_blocking
-from engram_client.errors import InvalidError
+from engram_client.errors import ConflictError, InvalidError
 from engram_client.http import routes
 from engram_client.http.call import ApiCall, AsOf, check_identifier, encode_json, make_json_reader, make_page_reader
 from engram_client.http.responses import was_deleted
@@ -13,7 +13,7 @@ from engram_client.http.retry import SLOW_NODE_BYTES_PER_S
 from engram_client.owner_queries import Owner, build_owner
 from engram_client.synchronous.pagination import Pages
 from engram_client.synchronous.transport import Transport
-from engram_client.uploads import FileSource, read_upload
+from engram_client.uploads import FileSource, hash_path, read_upload
 from engram_client.wire import FileList, FileStored, FileText, FileView, SearchResults
 
 UPLOAD_TIMEOUT_S: Final = 150.0
@@ -34,29 +34,41 @@ class Files:
         self._transport = transport
         self._owner = {field: check_identifier(field, value) for field, value in owner.items()}
 
-    def add(self, file: FileSource, *, name: str | None = None) -> FileStored:
-        """Store a file in place of the one with the same name, and return when it can be found.
+    def add(self, file: FileSource, *, name: str | None = None, replaces: bool | None = None) -> FileStored:
+        """Store a file, or a new version of it, and return when it can be found.
 
         `file` is a path, bytes, or a file that is open in binary mode. `name` defaults to the base name, and may have slashes.
+        The same path again updates its file. Another file of that name is replaced only with `replaces`, which defaults to
+        whether `name` is given. The node gets only a hash of the path.
         It waits for minutes if the node needs them, whatever the client's timeout. After an error the old version stays.
 
         Raises:
-            InvalidError: The format is unknown, or the file is damaged, locked or without text. With `redact`: it is not plain text.
+            ConflictError: The name is taken by a file from another place.
+            InvalidError: The format is unknown or contradicts the name, or the file is damaged, locked or without text.
+                With `redact`: it is not plain text.
             TooLargeError: It has more than 50 MiB, or its text exceeds a limit of the node.
             OSError: It cannot be read.
         """
         upload = run_blocking(partial(read_upload, file, name))
+        owner_id = next(iter(self._owner.values()))
+        path_hash = None if upload.path is None else hash_path(upload.path, owner_id)
+        replaces = name is not None if replaces is None else replaces
         call = ApiCall(
             route=routes.PUT_FILE,
             read_response=_read_stored,
             path_params=[upload.name],
-            query=self._owner,
+            query={**self._owner, "path_hash": path_hash, "replaces": None if replaces else False},
             body=upload.data,
             headers={"Content-Type": "application/octet-stream"},
             written_ids=[upload.name],
             read_timeout_s=UPLOAD_TIMEOUT_S + len(upload.data) / SLOW_NODE_BYTES_PER_S,
         )
-        return self._transport.request(call)
+        try:
+            return self._transport.request(call)
+        except ConflictError as error:
+            if error.code == "file_conflict":
+                error.detail += "; pass another name to keep both, or replaces=True to replace it"
+            raise
 
     def list(self, *, prefix: str | None = None, as_of: AsOf = None) -> Pages[FileView]:
         """Return the files in the order of their names; with `prefix`, those whose names begin with it."""

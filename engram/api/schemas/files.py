@@ -26,6 +26,13 @@ class FileView(Struct, kw_only=True):
     updated_at: Annotated[str, Meta(description="when this version was stored")]
     index: LogIndex
     origin: Annotated[str, Meta(description="the label for where it came from, if an upload had one")] | None = None
+    path_hash: (
+        Annotated[
+            str,
+            Meta(description="the hash of the path that it came from; empty: it had none; null: it predates 0.9"),
+        ]
+        | None
+    ) = None
     unread: Annotated[
         dict[str, int],
         Meta(description="how many parts of each kind were not read, such as `pictures` or `attachments`"),

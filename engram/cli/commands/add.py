@@ -23,13 +23,14 @@ from engram.cli.file_scan import (
     scan_paths,
 )
 from engram.cli.folder_node import open_folder_node
-from engram.cli.folder_origin import hash_location, list_ancestors, match_origins
+from engram.cli.folder_origin import hash_location, hash_path, list_ancestors, match_origins
 from engram.cli.node_client import RefusedError, RemoteError, open_client
 from engram.cli.progress import ProgressReporter
 from engram.cli.prune_plan import find_departed, find_mishap, pair_successors
 from engram.cli.remote_files import RemoteFiles
 from engram.errors import BlankFileError, ConfigError, InvalidError
 from engram.files.names import normalize_name
+from engram.files.paths import is_same_path
 from engram.limits import check_id
 from engram.settings.config import Config
 from engram.util.wording import format_count
@@ -39,6 +40,10 @@ UPLOAD_TIMEOUT_S: Final = 180.0
 
 _FILE_ERROR_STATUSES: Final = frozenset({400, 413, 415, 500})
 """Refusals that one file can cause. After any other, the next file would fail, too."""
+
+_NAME_TAKEN: Final = (
+    "its name is taken by a file from another place; keep both with another --name, or replace it with --force"
+)
 
 _VERBS: Final = {"created": "added", "replaced": "replaced", "unchanged": "unchanged"}
 
@@ -61,6 +66,11 @@ class AddOptions(msgspec.Struct, frozen=True, kw_only=True):
     is_forced: bool = False
     is_dry_run: bool = False
 
+    @property
+    def owner_id(self) -> str:
+        """The id of the user, or else of the agent."""
+        return self.user_id or self.agent_id or ""
+
 
 async def run(config: Config, options: AddOptions, out: TextIO, progress: ProgressReporter) -> int:
     """Store the files, print what was done to `out`, also after an error or Ctrl-C, and return 1 after a failure or a refusal.
@@ -69,7 +79,7 @@ async def run(config: Config, options: AddOptions, out: TextIO, progress: Progre
         ConfigError: An argument cannot be used.
         RemoteError: The node is unreachable, or refuses for a reason that is not one file's.
     """
-    field, owner_id = ("agent_id", options.agent_id or "") if options.user_id is None else ("user_id", options.user_id)
+    field, owner_id = "agent_id" if options.user_id is None else "user_id", options.owner_id
     try:
         owner = {field: check_id(f"--{field.removesuffix('_id')}", owner_id)}
     except InvalidError as error:
@@ -139,7 +149,14 @@ class _FolderSync:
         self._stored = {normalize_name(view.name): view for view in stored}
         """What the node had at the start, without what was erased since."""
         self._spelling_counts = Counter(normalize_name(view.name) for view in stored)
-        self._origins = match_origins(scan, locations, self._stored, is_forced=options.is_forced)
+        self._origins = match_origins(
+            scan,
+            locations,
+            self._stored,
+            owner_id=options.owner_id,
+            is_named=options.name is not None,
+            is_forced=options.is_forced,
+        )
         self._lines: list[str] = []
         self._counts = Counter({"not done": len(scan.files)})
 
@@ -216,6 +233,21 @@ class _FolderSync:
     def _is_unchanged(self, file: LocalFile) -> bool:
         return self._spelling_counts[file.key] == 1 and self._stored[file.key].sha256 == file.sha256
 
+    def _needs_rewrite(self, file: LocalFile) -> bool:
+        """Return whether an unchanged file is sent: for a better reader, or to record the path that a single file lacks."""
+        view = self._stored[file.key]
+        return view.outdated or (file.is_argument and view.path_hash is None and not self._options.is_dry_run)
+
+    def _hash_path(self, file: LocalFile) -> str:
+        return hash_path(file.absolute_path, self._options.owner_id)
+
+    def _may_replace_other_path(self, file: LocalFile) -> bool:
+        """Return whether the user has said so, or the stored file was recognized with its folder, whose clones have other paths."""
+        if self._options.is_forced or self._options.name is not None:
+            return True
+        view = self._stored.get(file.key)
+        return not file.is_argument and view is not None and (view.origin is not None or not view.path_hash)
+
     async def _prune(self, renames: Mapping[LocalFile, FileView]) -> None:
         """Erase the departed files. A renamed one is erased only by the upload of its new name."""
         renamed = {view.name for view in renames.values()}
@@ -242,20 +274,30 @@ class _FolderSync:
             counts = ", ".join(f"{kind.replace('_', ' ')} ({count})" for kind, count in view.unread.items())
             self._lines.append(f"not read in {view.name}: {counts}")
 
+    def _record_planned(self, file: LocalFile) -> None:
+        """Count what a real run would do; raises InvalidError if the node would refuse the file for its name."""
+        view = self._stored.get(file.key)
+        is_other = view and view.sha256 != file.sha256 and not is_same_path(view.path_hash, self._hash_path(file))
+        if is_other and not self._may_replace_other_path(file):
+            raise InvalidError(_NAME_TAKEN)
+        self._counts["added" if view is None else "replaced"] += 1
+        self._lines.append(f"would {'add' if view is None else 'replace'} {file.name}")
+
     async def _try_send(self, file: LocalFile, old: FileView | None) -> Omission | None:
         """Store a file if it has changed, and erase `old` in the same write."""
         is_rename = old is not None and old.sha256 == file.sha256
         try:
-            if self._is_unchanged(file) and not self._stored[file.key].outdated:
+            if self._is_unchanged(file) and not self._needs_rewrite(file):
                 self._record_stored("unchanged", self._stored[file.key])
             elif self._options.is_dry_run:
-                self._counts["replaced" if file.key in self._stored else "added"] += 1
-                self._lines.append(f"would {'replace' if file.key in self._stored else 'add'} {file.name}")
+                self._record_planned(file)
             else:
                 await self._send(file, old)
         except (OSError, InvalidError) as error:
             return describe_failure(file, error)
         except RefusedError as error:
+            if error.problem_code == "file_conflict":
+                return Omission(file, _NAME_TAKEN, "failed")
             if error.status not in _FILE_ERROR_STATUSES or error.problem_code == "quota_reached":
                 raise
             return Omission(file, error.detail or str(error), "failed" if is_rename else _classify_refusal(error))
@@ -267,13 +309,22 @@ class _FolderSync:
         data, origin = await asyncio.to_thread(read_file, file.path), self._origins.by_root.get(file.root)
         if old is not None and hashlib.sha256(data).hexdigest() != file.sha256:
             raise InvalidError("it has changed during this run")
-        if old is not None and old.origin is None and old.sha256 == file.sha256:
-            origin = None  # it takes room, and a rename must fit a full quota
+        path_hash: str | None = self._hash_path(file)
+        if old is not None and old.sha256 == file.sha256:  # labels take room, and a rename must fit a full quota
+            origin = origin if old.origin else None
+            path_hash = path_hash if old.path_hash else None
         if file.key in self._origins.foreign_keys and self._is_unchanged(file):
             origin = None  # it is only read anew, and stays the other folder's
         # The stored spelling is kept. Of several, that of the folder is kept.
         name = self._stored[file.key].name if self._spelling_counts[file.key] == 1 else file.name
-        stored = await self._remote.put(name, data, origin=origin, old_name=None if old is None else old.name)
+        stored = await self._remote.put(
+            name,
+            data,
+            origin=origin,
+            path_hash=path_hash,
+            replaces=self._may_replace_other_path(file),
+            old_name=None if old is None else old.name,
+        )
         self._record_stored(_VERBS[stored.status], stored)
         self._progress.report(_escape(f"{_VERBS[stored.status]} {name}"))
 

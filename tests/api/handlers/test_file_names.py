@@ -35,8 +35,14 @@ pytestmark = pytest.mark.slow
 COMPOSED, DECOMPOSED, MIXED = "B\xfcro/K\xfcche.md", "Bu\u0308ro/Ku\u0308che.md", "B\xfcro/Ku\u0308che.md"
 
 
-def build_entry(name: str, text: str) -> Sequence[Event]:
-    content = FileContent(text=text, format="text", size_bytes=len(text), sha256=sha256(text.encode()).hexdigest())
+def build_entry(name: str, text: str, reader_version: int = 1) -> Sequence[Event]:
+    content = FileContent(
+        text=text,
+        format="text",
+        size_bytes=len(text),
+        sha256=sha256(text.encode()).hexdigest(),
+        reader_version=reader_version,
+    )
     drafts = build_file_drafts(name, content)
     return [
         SessionCreated(session_id=SESSION_ID, at_ms=THEN_MS, user_id="ann"),

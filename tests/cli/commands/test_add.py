@@ -14,9 +14,13 @@ from pathlib import Path
 import httpx2
 import pytest
 
+from engram import commands
 from engram.api.handlers.files import EXTRACTED_TYPE
+from engram.events import SessionCreated
+from engram.files.records import FileContent, FileOwner, build_file_drafts
 from engram.limits import FILE_BYTES_MAX
 from engram_client import Engram, User
+from tests.api.handlers.test_imports import THEN_MS, build_export
 from tests.cli.conftest import Output, Run
 from tests.file_formats.samples import build_pdf
 from tests.server_process import ServerProcess, find_free_port, local_node_environ
@@ -155,7 +159,7 @@ def test_failures_are_listed_and_the_other_files_are_stored(add: Run, user: User
 def test_prune_erases_only_what_has_left_the_folder(add: Run, user: User) -> None:
     kept = ["n", "n-old/a.txt", "n/.hidden/a.txt", "n/damaged.pdf", "n/here.txt", "n/linked/a.txt"]
     for name in (*kept, "n/gone.txt", "n/sub/gone.txt"):
-        user.add_file(b"Milk", name=name)
+        user.add_file(build_pdf(["Milk"]) if name.endswith(".pdf") else b"Milk", name=name)
     write({"n/.hidden/b.txt": b"x", "n/damaged.pdf": DAMAGED, "n/here.txt": b"Milk"})
     Path("n/linked").symlink_to("nowhere")
     add("n")
@@ -292,15 +296,96 @@ def test_folders_that_share_a_name_are_pruned_only_together(add: Run, user: User
     assert (codes, list_names(user)) == ([0, 0, 1, 0], ["n/a.md", "n/c.md"])
 
 
-def test_a_moved_folder_keeps_syncing_until_all_of_it_has_changed(add: Run, user: User) -> None:
+@pytest.mark.parametrize("options", [["--name", "n"], ["--force"]])
+def test_a_moved_folder_keeps_syncing_once_it_was_confirmed(add: Run, user: User, options: list[str]) -> None:
     replace_folder("old/n", NOTES)
     add("old/n")
 
-    for files in (NOTES | {"a.md": b"Oat milk"}, {"b.md": b"Rolls"}):
+    for files, confirmation in ((NOTES | {"a.md": b"Oat milk"}, options), ({"b.md": b"Rolls"}, [])):
         replace_folder("new/n", files)
-        assert add("new/n", "--prune").code == 0
+        assert add("new/n", "--prune", *confirmation).code == 0
 
     assert list_names(user) == ["n/b.md"]
+
+
+def test_a_link_that_leads_to_a_new_release_is_the_same_folder(add: Run, user: User) -> None:
+    for release in ("1", "2"):
+        replace_folder(f"{release}/n", {"a.md": release.encode()})
+        Path("current").unlink(missing_ok=True)
+        Path("current").symlink_to(release)
+        assert add("current/n").code == 0
+
+    assert user.files.read("n/a.md").text == "2"
+
+
+def test_a_folder_from_the_same_template_replaces_nothing(add: Run, user: User) -> None:
+    for year in ("2025", "2026"):
+        replace_folder(f"{year}/n", NOTES | {"invoice.txt": year.encode()})
+
+    codes = [add("2025/n").code, add("2026/n").code]
+
+    assert (codes, user.files.read("n/invoice.txt").text) == ([0, 1], "2025")
+
+
+@pytest.mark.parametrize("options", [["--name", "invoice.txt"], ["--force"]])
+def test_a_file_from_another_path_replaces_only_when_told(add: Run, user: User, options: list[str]) -> None:
+    write({"2025/invoice.txt": b"120 euros", "2026/invoice.txt": b"450 euros", "a.txt": b"Milk"})
+    add("2025/invoice.txt")
+
+    dry_run, refused = [add("2026/invoice.txt", "a.txt", *each) for each in (["--dry-run"], [])]
+
+    for output in (dry_run, refused):
+        assert (output.code, "failed 2026/invoice.txt: its name is taken" in output.out) == (1, True)
+    assert (list_names(user), user.files.read("invoice.txt").text) == (["a.txt", "invoice.txt"], "120 euros")
+    assert "1 replaced" in add("2026/invoice.txt", *options).out
+
+
+def test_the_command_and_the_client_update_each_others_files(add: Run, user: User) -> None:
+    write({"Bu\u0308ro/a.txt": b"One"})
+    user.add_file("Bu\u0308ro/a.txt")
+    write({"Bu\u0308ro/a.txt": b"Two"})
+
+    output = add("Bu\u0308ro/../Bu\u0308ro/a.txt")
+    write({"Bu\u0308ro/a.txt": b"Three"})
+
+    assert ("1 replaced" in output.out, user.add_file("Bu\u0308ro/a.txt").status) == (True, "replaced")
+
+
+def test_a_folder_does_not_replace_what_a_client_has_stored_from_another(add: Run, user: User) -> None:
+    write({"one/n/a.md": b"Milk", "two/n/a.md": b"Bread"})
+    user.add_file("one/n/a.md", name="n/a.md")
+
+    assert (add("two/n").code, user.files.read("n/a.md").text) == (1, "Milk")
+
+
+def test_an_unchanged_file_of_an_earlier_release_gets_its_path(add: Run, user: User, node: ServerProcess) -> None:
+    write({"2025/invoice.txt": b"120 euros", "2026/invoice.txt": b"450 euros"})
+    content = FileContent(
+        text="120 euros", format="text", size_bytes=9, sha256=sha256(b"120 euros").hexdigest(), reader_version=3
+    )
+    session_id, drafts = FileOwner("user", user.user_id).session_id, build_file_drafts("invoice.txt", content)
+    export = build_export(
+        [
+            SessionCreated(session_id=session_id, at_ms=THEN_MS, user_id=user.user_id),
+            *commands.put_records(tenant="default", session_id=session_id, drafts=drafts, at_ms=THEN_MS),
+        ]
+    )
+    httpx2.post(
+        f"{node.url}/import", content=export, headers={"Content-Type": "application/x-ndjson"}
+    ).raise_for_status()
+
+    assert ("1 unchanged" in add("2025/invoice.txt").out, add("2026/invoice.txt").code) == (True, 1)
+
+
+def test_an_error_page_fails_and_the_stored_versions_stay(add: Run, user: User) -> None:
+    replace_folder("n", {"contract.pdf": build_pdf(["Cats"]), "fees.csv": b"Cats,20"})
+    add("n")
+    replace_folder("n", dict.fromkeys(("contract.pdf", "fees.csv"), b"<html><h1>404 Not Found</h1></html>"))
+
+    output = add("n", "--prune")
+
+    assert (output.code, output.out.count("; the stored version stays")) == (1, 2)
+    assert ["Cats" in user.files.read(file).text for file in user.files.list()] == [True, True]
 
 
 @pytest.mark.parametrize(

@@ -488,6 +488,7 @@ export interface FileStored {
   updated_at: string;
   index: number;
   origin?: string | null;
+  path_hash?: string | null;
   unread?: Record<string, number>;
   reader_version?: number;
   outdated?: boolean;
@@ -508,6 +509,7 @@ export interface FileText {
   updated_at: string;
   index: number;
   origin?: string | null;
+  path_hash?: string | null;
   unread?: Record<string, number>;
   reader_version?: number;
   outdated?: boolean;
@@ -529,6 +531,7 @@ export interface FileView {
   updated_at: string;
   index: number;
   origin?: string | null;
+  path_hash?: string | null;
   unread?: Record<string, number>;
   reader_version?: number;
   outdated?: boolean;

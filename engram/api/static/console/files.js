@@ -1,7 +1,7 @@
 // The files of a user or an agent: a list with a drop zone, and the text of one file.
 
 import { renderError } from "./actions.js";
-import { ignoreForbidden, request } from "./api.js";
+import { ApiError, ignoreForbidden, request } from "./api.js";
 import { h, setChildren, showToast, userText } from "./dom.js";
 import { renderMemoryActions } from "./memory_dialog.js";
 import { createSubmitHandler, linkTo, linkWithChanges } from "./router.js";
@@ -109,20 +109,38 @@ function renderDropZone(owner, refresh) {
   let queue = Promise.resolve();
   /** @param {File} file */
   function add(file, isFolder = false) {
-    const status = h("span", {}, "adding …");
+    const status = h("span", {});
     results.append(h("p", {}, userText(file.name), ": ", status));
+    if (isFolder) setChildren(status, [renderError("this is a folder; drop the files in it, or use “engram add”")]);
+    else send(file, status, file.name, false);
+  }
+  /**
+   * A browser does not tell the path of a file, so only the user can say that it is a new version.
+   *
+   * @param {File} file
+   * @param {HTMLElement} status
+   * @param {string} name
+   * @param {boolean} replaces
+   */
+  function send(file, status, name, replaces) {
+    setChildren(status, ["adding …"]);
     queue = queue.then(async () => {
       try {
-        if (isFolder) throw "this is a folder; drop the files in it, or use “engram add”";
         /** @type {FileStored} */
-        const stored = await request(["files", file.name], { method: "PUT", parameters: owner, body: file });
+        const stored = await request(["files", name], {
+          method: "PUT",
+          parameters: { ...owner, replaces },
+          body: file,
+        });
         await refresh();
         const blank = stored.pages_without_text;
         const warnings = [blank > 0 && `no text was found on ${formatCount(blank, "page")}`, describeUnread(stored)];
         setChildren(status, [[stored.status, ...warnings].filter(Boolean).join("; ")]);
       } catch (error) {
-        setChildren(status, [renderError(error)]);
-        if (!results.isConnected) showToast(`\u2068${file.name}\u2069 was not added: ${status.textContent}`);
+        const isTaken = error instanceof ApiError && error.code === "file_conflict";
+        const cause = renderError(isTaken ? `another file is named “\u2068${name}\u2069”` : error);
+        setChildren(status, [cause, isTaken && renderNameChoice(name, (...choice) => send(file, status, ...choice))]);
+        if (!results.isConnected) showToast(`\u2068${file.name}\u2069 was not added: ${cause.textContent}`);
       }
     });
   }
@@ -152,6 +170,23 @@ function renderDropZone(owner, refresh) {
     input,
   );
   return h("div", { class: owner.user_id ? "may-write" : "may-write of-agent" }, zone, results);
+}
+
+/**
+ * Return a form that stores a file under a new name, or in place of the one that has its name.
+ *
+ * @param {string} name
+ * @param {(name: string, replaces: boolean) => void} send
+ */
+function renderNameChoice(name, send) {
+  const input = h("input", { "aria-label": `Another name for ${name}`, value: name, maxlength: 200, required: true });
+  return h(
+    "form",
+    { class: "pin", onsubmit: () => send(input.value, false) },
+    input,
+    h("button", {}, "Add under this name"),
+    h("button", { type: "button", onclick: () => send(name, true) }, "Replace the stored file"),
+  );
 }
 
 /**
