@@ -23,6 +23,7 @@ class _MessageResponse(msgspec.Struct):
     role: str
     content: str
     timestamp: datetime
+    private: bool | None = None
 
 
 class HttpTargetNode:
@@ -42,7 +43,8 @@ class HttpTargetNode:
         message = self._get_json(_MessageResponse, "sessions", session_id, "messages", message_id)
         if message is None:
             return None
-        return StoredMessage(message.role, message.content, round(message.timestamp.timestamp() * 1000))
+        at_ms = round(message.timestamp.timestamp() * 1000)
+        return StoredMessage(message.role, message.content, at_ms, bool(message.private))
 
     def _get_json[ResponseT](self, response_type: type[ResponseT], *segments: str) -> ResponseT | None:
         """Return None if there is no such thing, or the key may not see it. A conflict then stops the import."""

@@ -435,7 +435,7 @@ def _detect_and_open(
     tried: list[Record] = []
     for record in islice(content, DETECTION_RECORDS_MAX):
         tried.append(record)
-        kind = detect_format(record)
+        kind = "messages" if telegram.is_part_of_account(record) else detect_format(record)
         if kind is not None:
             return (kind, chain(tried, content)) if expected_format in {None, kind} else None
     # In a folder or archive, a file without a known role may be any attachment. But Telegram exports a chat as a folder.
@@ -469,6 +469,8 @@ def _format_summary(conversion: ExportConverter) -> Iterator[str]:
         yield _format_named_senders(conversion)
     if conversion.replies.links:
         yield _format_links(conversion)
+    for kind, count in (+conversion.marked).most_common():
+        yield f"marked ({count}): {kind}"
     reasons = (+conversion.left_out).most_common()
     for reason, count in reasons[:REASONS_MAX]:
         yield f"left out ({count}): {reason}"
@@ -477,6 +479,13 @@ def _format_summary(conversion: ExportConverter) -> Iterator[str]:
     if 0 < conversion.messages_without_user < conversion.messages:
         yield f"without a user: {format_count(conversion.messages_without_user, 'message')}; --user ID would give them one"
     yield from islice(conversion.hints, REASONS_MAX)
+    if conversion.outdated_sessions:
+        # All are named, since each may show a user what was not meant for them.
+        yield (
+            "an earlier import stored internal messages, messages without their marks, or wrong letters, which stay. To mend "
+            "that, save what was added to these sessions since, delete them, and import again with --deletions undo: "
+            f"{', '.join(map(repr, conversion.outdated_sessions))}"
+        )
 
 
 def _format_named_senders(conversion: ExportConverter) -> str:

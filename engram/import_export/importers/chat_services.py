@@ -42,7 +42,7 @@ def describe_chat_service(service: str) -> str:
     """Return the error for an export of Slack, Discord or WhatsApp."""
     return (
         f"this looks like an export of {service}, which engram does not read: convert it to JSON lines or CSV with the fields "
-        f"session_id, id, timestamp, sender, text and reply_to, and import that. In {service}'s export, {_SOURCES_BY_SERVICE[service]}"
+        f"session_id, id, timestamp, sender, text, reply_to and forwarded_from, and import that. In {service}'s export, {_SOURCES_BY_SERVICE[service]}"
     )
 
 

@@ -5,7 +5,7 @@ import re
 from collections import Counter
 from collections.abc import Mapping, Sequence
 from pathlib import PurePath
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 import msgspec
 
@@ -17,6 +17,16 @@ IMAGE_PLACEHOLDER: Final = "[image]"
 _IMAGE_SUFFIXES: Final = frozenset({".png", ".jpg", ".jpeg", ".gif", ".webp", ".heic"})
 
 _HEADING: Final = re.compile(r"#+ .*|\*\*[^*\n]+\*\*:?")
+
+
+class Misreading(NamedTuple):
+    """A row of CSV as versions up to 0.8.0 stored it: they took every legacy encoding for Windows-1252."""
+
+    session_id: str
+    """Empty if the row names none."""
+    message_ids: tuple[str, ...]
+    """It has one of these."""
+    text: str
 
 
 class ForeignMessage(msgspec.Struct, frozen=True, kw_only=True):
@@ -38,6 +48,11 @@ class ForeignMessage(msgspec.Struct, frozen=True, kw_only=True):
     content_id: str = ""
     """The id to take then."""
     private: bool = False
+    internal_field: str = ""
+    """The field that marks it as only for staff. It is not imported, but an earlier version may have stored it."""
+    text_marks: frozenset[str] = frozenset()
+    """The marks of `quoting` in its text."""
+    misreading: Misreading | None = None
     former_text: str | None = None
     """Its text in earlier versions, if it was another."""
     is_named_after_sender: bool = False
@@ -68,6 +83,8 @@ class ForeignConversation(msgspec.Struct, frozen=True, kw_only=True):
     """The id in the source. An id that is made here must not contain anything that identifies a person: ids are never erased."""
     is_of_user: bool = False
     """Whether the session is for all data of one user: a hash of the user's id, and of `owner`, is added to the session's id."""
+    has_shared_id: bool = False
+    """Whether other users' exports may have the same id, as each member of a Telegram group has the group's."""
     owner: str = ""
     """Another owner besides the user, such as an agent."""
     formerly: str = ""

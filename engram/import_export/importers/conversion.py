@@ -11,6 +11,7 @@ from engram.errors import RequestError
 from engram.events import Event, FactPinned, MessageAppended, MetadataList, MetadataValue, Scalar, SessionCreated
 from engram.import_export.export_format import FOREIGN_STORE_ID, ExportHeader, ExportWriter
 from engram.import_export.import_plan import check_event
+from engram.import_export.importers import telegram
 from engram.import_export.importers.attribution import NO_OWNER_OPTIONS, OwnerOptions
 from engram.import_export.importers.conversation import ForeignConversation, ForeignFact, ForeignMessage
 from engram.import_export.importers.formats import FORMATS
@@ -48,6 +49,8 @@ _AMBIGUOUS_TIME_REASON: Final = (
 
 _ALREADY_IMPORTED_REASON: Final = "messages that an earlier version imported"
 _MISFILED_REASON: Final = "messages that an earlier version imported with other owners"
+_OUTDATED_REASON: Final = "messages that an earlier import stored differently"
+_PRIVATE_MARK: Final = "private messages"
 _OTHER_USERS_HINT: Final = "--user is only for records that name no user; the others stay with theirs. --rename-user OLD NEW changes a user's id"
 
 
@@ -76,6 +79,10 @@ class ExportConverter:
         self.messages_without_user = 0
         self.facts = 0
         self.left_out: Counter[str] = Counter()
+        self.marked: Counter[str] = Counter()
+        """The private, forwarded and other marked messages, by kind."""
+        self.outdated_sessions: dict[str, None] = {}
+        """The node's sessions with internal messages, missing marks or wrong letters from an earlier import, in order."""
         self.named_senders: Counter[tuple[str, str]] = Counter()
         """The messages of the senders that became names, by name and role."""
         self.hints: dict[str, None] = {}
@@ -131,6 +138,9 @@ class ExportConverter:
 
     def _filter_records(self, kind: str, records: Iterable[Record], file: str) -> Iterator[Record]:
         for record in records:
+            if telegram.is_part_of_account(record) and (left_out := telegram.count_left_out(record)):
+                self.left_out.update(dict([left_out]))
+                continue
             if next_page_field := next((key for key in _NEXT_PAGE_FIELDS if snake_case_keys(record).get(key)), None):
                 self.hints[
                     f"{file} is one page of several: {next_page_field!r} in it leads to the next, which is to be saved, too"
@@ -166,17 +176,32 @@ class ExportConverter:
         metadata = {"title": conversation.title[:TITLE_CHARACTERS_MAX]} if conversation.title else {}
         for content, content_ms in zip(contents, times, strict=True):
             last_ms = min(last_ms if content_ms is None else content_ms, self._options.now_ms)
-            if isinstance(content, ForeignMessage) and (earlier := self._sessions.find_earlier_copy(session, content)):
-                self.left_out[_MISFILED_REASON if session.misfiled_in else _ALREADY_IMPORTED_REASON] += 1
-                if session.misfiled_in:
-                    self.hints[
-                        f"to give the messages in session {earlier!r} their owners, delete it and import again"
-                    ] = None
-                else:
-                    self.replies.add(session, content, content.former_id)
-            elif (event := self._build_event(session, content, last_ms, metadata)) is not None:
+            content_id = content.fact_id if isinstance(content, ForeignFact) else self._admit_message(session, content)
+            if content_id and (event := self._build_event(session, content, content_id, last_ms, metadata)):
                 self.messages_without_user += isinstance(event, MessageAppended) and created.user_id is None
                 yield from self._encode_with_session(created, event, session)
+
+    def _admit_message(self, session: TargetSession, message: ForeignMessage) -> str:
+        """Return the id of a message; nothing if it is left out, which is counted."""
+        earlier = self._sessions.find_earlier_copy(session, message)
+        message_id = (
+            (message.former_id or message.message_id) if earlier else self._message_ids.choose(session, message)
+        )
+        if outdated := self._sessions.find_outdated_copy(session, message, message_id):
+            self.outdated_sessions[outdated] = None
+        if message.internal_field:
+            self.left_out[f"internal messages, which {message.internal_field!r} marks as only for staff"] += 1
+        elif earlier and session.misfiled_in:
+            self.left_out[_MISFILED_REASON] += 1
+            self.hints[f"to give the messages in session {earlier!r} their owners, delete it and import again"] = None
+        elif earlier:
+            self.left_out[_ALREADY_IMPORTED_REASON] += 1
+            self.replies.add(session, message, message.former_id)
+        elif outdated:
+            self.left_out[_OUTDATED_REASON] += 1
+        else:
+            return message_id
+        return ""
 
     def _encode_with_session(self, created: SessionCreated, event: Event, session: TargetSession) -> Iterator[bytes]:
         formerly = session.formerly or (session.misfiled_in if isinstance(event, FactPinned) else "")
@@ -201,21 +226,20 @@ class ExportConverter:
         self,
         session: TargetSession,
         content: ForeignMessage | ForeignFact,
+        content_id: str,
         at_ms: int,
         metadata: Mapping[str, MetadataValue],
     ) -> Event | None:
         session_id, tokens = session.session_id, self._options.count_tokens(content.text)
         event: MessageAppended | FactPinned
         if isinstance(content, ForeignFact):
-            event = FactPinned(
-                session_id=session_id, at_ms=at_ms, fact_id=content.fact_id, text=content.text, tokens=tokens
-            )
+            event = FactPinned(session_id=session_id, at_ms=at_ms, fact_id=content_id, text=content.text, tokens=tokens)
         else:
             scalars, lists = _split_scalars_and_lists({**metadata, **content.metadata})
             event = MessageAppended(
                 session_id=session_id,
                 at_ms=at_ms,
-                message_id=self._message_ids.choose(session, content),
+                message_id=content_id,
                 role=content.role,
                 text=content.text,
                 name=content.name,
@@ -237,6 +261,8 @@ class ExportConverter:
 
     def _note_message(self, session: TargetSession, message: ForeignMessage, message_id: str) -> None:
         self.messages += 1
+        self.marked.update(sorted(message.text_marks))
+        self.marked[_PRIVATE_MARK] += message.private
         self.replies.add(session, message, message_id)
         if message.name and message.is_named_after_sender:
             self.named_senders[message.name, message.role] += 1

@@ -5,7 +5,7 @@ from collections.abc import Mapping, Sequence
 from typing import Final, NamedTuple
 
 from engram.import_export.importers.owners import to_snake_case
-from engram.import_export.importers.speakers import ROLE_BY_LOG_SPEAKER, normalize
+from engram.import_export.importers.speakers import NO_WORDS, ROLE_BY_LOG_SPEAKER, YES_WORDS, normalize
 
 # Names are compared in lower case, without spaces and punctuation. Of several columns that fit, the first name in a list wins.
 _TEXT: Final = "content text plainbody bodytext body message msg comment utterance value"
@@ -100,9 +100,7 @@ def find_columns(header: Sequence[str]) -> Columns:
 
     roles = [RoleColumn(position, ROLE_BY_LOG_SPEAKER) for position in find_all(_ROLE)]
     for names, if_true, if_false in _FLAGS:
-        values = dict.fromkeys(("true", "t", "yes", "y", "1"), if_true) | dict.fromkeys(
-            ("false", "f", "no", "n", "0"), if_false
-        )
+        values = dict.fromkeys(YES_WORDS, if_true) | dict.fromkeys(NO_WORDS, if_false)
         roles += [RoleColumn(position, values) for position in find_all(names)]
     question, answer = map(find, _EXCHANGES)
     if not roles and None in (question, answer):

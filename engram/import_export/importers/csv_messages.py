@@ -21,7 +21,7 @@ from engram.import_export.importers.addresses import (
 )
 from engram.import_export.importers.attribution import NO_OWNER_OPTIONS, OwnerOptions, describe_split
 from engram.import_export.importers.chat_services import describe_chat_service, is_discord_exporter_header
-from engram.import_export.importers.conversation import ForeignConversation, id_or_hash, is_valid_id
+from engram.import_export.importers.conversation import ForeignConversation, Misreading, id_or_hash, is_valid_id
 from engram.import_export.importers.csv_columns import Columns, RoleColumn, build_metadata_keys, find_columns
 from engram.import_export.importers.csv_rows import (
     HEADER_LINES_MAX,
@@ -34,6 +34,7 @@ from engram.import_export.importers.csv_rows import (
 )
 from engram.import_export.importers.csv_times import TimeColumn, is_date_and_clock, join_time_cells
 from engram.import_export.importers.json_stream import Record
+from engram.import_export.importers.marks import Marks, find_mark_fields, read_marks
 from engram.import_export.importers.owners import as_json_object
 from engram.import_export.importers.replies import find_link_fields
 from engram.import_export.importers.senders import INVALID_NAME_REASON, SenderCheck, find_name
@@ -90,7 +91,7 @@ def read_chat_log(
         layout = log.load(read_rows(chain(first_lines, lines), header))
         encoding = f"; its encoding seems to be {decoder.guessed_encoding}" if decoder.guessed_encoding else ""
         report(f"{file} is a chat log with {log.describe(layout)}{encoding}")
-        for records in log.iter_sessions(layout):
+        for records in log.iter_sessions(layout, decoder.misread):
             yield from plain_messages.read_records(records, file, options.owners._replace(roles={}))
     if +log.left_out or log.hint:
         yield ForeignConversation(session_id="", left_out=+log.left_out, hint=log.hint)
@@ -142,6 +143,7 @@ class _ChatLog:
         ]
         self._addresses = {n: get_address_kind(name) for n, name in enumerate(self._names) if get_address_kind(name)}
         self._links = [self._names.index(name) for name in find_link_fields(tuple(self._names))]
+        self._marks = [n for n, name in enumerate(self._names) if name in find_mark_fields(tuple(self._names))]
         self._times = self._create_time_column()
         self._former_time_column: int | None = None
         """The date's column, if earlier versions ignored the time of day beside it: ids depend on the time."""
@@ -187,8 +189,11 @@ class _ChatLog:
             if (names := [repr(self._names[position]) for position in positions if position is not None])
         )
 
-    def iter_sessions(self, layout: _Layout) -> Iterator[Iterator[Record]]:
-        """Yield the plain messages of each session, oldest first. They have to be read before the next session."""
+    def iter_sessions(self, layout: _Layout, misread: Callable[[str], str]) -> Iterator[Iterator[Record]]:
+        """Yield the plain messages of each session, oldest first. They have to be read before the next session.
+
+        `misread` is that of the file's `LineDecoder`.
+        """
         sessions: defaultdict[str, list[int]] = defaultdict(list)
         times_ms: dict[int, int | None] = {}
         for offset in self._offsets:
@@ -201,11 +206,12 @@ class _ChatLog:
                 offsets.reverse()
             if all(times_ms[offset] is not None for offset in offsets):
                 offsets.sort(key=lambda offset: times_ms[offset] or 0)
-            yield self._assign_ids(
+            messages = (
                 ({**message, "session_id": session_id, "timestamp": times_ms[offset]}, row)
                 for offset, row in zip(offsets, map(self._get_row, offsets), strict=True)
                 for message in self._build_messages(row, layout)
             )
+            yield self._assign_ids(messages, misread)
 
     def _create_time_column(self) -> TimeColumn:
         name = " and ".join(self._names[position] for position in self._columns.time)
@@ -400,9 +406,16 @@ class _ChatLog:
                 "user_id": user_id,
                 "metadata": metadata,
                 plain_messages.ROW_KEY: tuple(self._build_source_row(row, layout)),
+                plain_messages.MARKS_KEY: tuple(self._read_marks(row, layout, role, is_answer=is_answer)),
             }
             if message["content"]:
                 yield message
+
+    def _read_marks(self, row: Row, layout: _Layout, role: str, *, is_answer: bool) -> Marks:
+        speaker = role if layout.role is None else _get_cell(row, layout.role.position)
+        cells = {self._names[each]: _get_cell(row, each) for each in self._marks if each in layout.metadata}
+        marks = read_marks(cells, speaker, role, f"in line {row.line}")
+        return marks._replace(forwarded_from=None) if is_answer else marks
 
     def _find_sender_name(self, row: Row, layout: _Layout, role: str) -> str:
         """Return the name in a column of senders, or the one in `role` that `--role` has given a role."""
@@ -418,7 +431,7 @@ class _ChatLog:
             return None
         return link
 
-    def _assign_ids(self, messages: Iterable[tuple[Record, Row]]) -> Iterator[Record]:
+    def _assign_ids(self, messages: Iterable[tuple[Record, Row]], misread: Callable[[str], str]) -> Iterator[Record]:
         """Give each message of a session an id of its own that does not depend on its position: exports overlap, and grow anywhere."""
         occurrences: Counter[str] = Counter()
         source_ids: set[tuple[str, str]] = set()
@@ -448,6 +461,7 @@ class _ChatLog:
                 "id": id_or_hash(source_id, digest, occurrences[digest]),
                 plain_messages.IDS_KEY: (message["id"], id_or_hash("", digest, occurrences[digest]), former_id),
                 plain_messages.LINK_ID_KEY: _strip_decimal_zero(message["id"]),
+                plain_messages.MISREADING_KEY: _find_misreading(message, occurrences[digest], misread),
             }
 
     def _find_role(self, row: Row, column: RoleColumn) -> str | None:
@@ -482,6 +496,16 @@ class _ChatLog:
 
 def _compute_digest(message: Record, at_ms: int | None) -> str:
     return id_or_hash("", *(message[key] for key in ("id", "user_id", "role", "content")), at_ms)
+
+
+def _find_misreading(message: Record, occurrence: int, misread: Callable[[str], str]) -> tuple[object, ...] | None:
+    """Return a `Misreading` as a plain tuple; None if all versions have read the message alike."""
+    fields = {key: misread(message[key]) for key in ("id", "session_id", "user_id", "content")}
+    if fields.items() <= message.items():
+        return None
+    digest = _compute_digest({**message, **fields}, message["timestamp"])
+    ids = tuple(id_or_hash(each, digest, occurrence) for each in (fields["id"], ""))
+    return tuple(Misreading(fields["session_id"] and id_or_hash(fields["session_id"]), ids, fields["content"]))
 
 
 def _build_layout(columns: Columns, role: RoleColumn | None, names: Sequence[str]) -> _Layout:

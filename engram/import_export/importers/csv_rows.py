@@ -3,6 +3,7 @@
 Commas, semicolons, tabs, pipes and Excel's `sep=` line are detected.
 """
 
+import codecs
 import csv
 import io
 import json
@@ -15,7 +16,7 @@ from itertools import accumulate, chain, islice
 from typing import Any, Final, NamedTuple
 
 from engram.errors import CorruptionError
-from engram.file_formats.plain_text import guess_legacy_encoding
+from engram.import_export.importers.csv_encoding import ENCODING_ADVICE, WESTERN_ENCODING, choose_encoding
 from engram.util.wording import format_count
 
 HEADER_LINES_MAX: Final = 50
@@ -35,8 +36,6 @@ _UNDECODED_BYTES: Final = re.compile("[\udc80-\udcff]")
 
 _SAMPLE_CHARACTERS: Final = 1024 * 1024
 """A legacy encoding is guessed from this much text, beginning with the first line that is not UTF-8."""
-
-_ENCODING_ADVICE: Final = "save it as UTF-8, or name its encoding, as in --encoding windows-1251"
 
 
 class Header(NamedTuple):
@@ -77,11 +76,21 @@ class LineDecoder:
                 utf8_number = utf8_number or (0 if line.isascii() else number)
                 yield line.removeprefix("\ufeff")
             elif self._named_encoding or encoding != "utf-8":
-                raise CorruptionError(f"line {number} is not in {encoding}: {_ENCODING_ADVICE}")
+                raise CorruptionError(f"line {number} is not in {encoding}: {ENCODING_ADVICE}")
             elif utf8_number:
                 raise _mixed_encodings_error(utf8_number, number)
             else:
                 yield from self._decode_legacy(chain([(number, line)], lines))
+
+    def misread(self, text: str) -> str:
+        """Return a text of the file as versions up to 0.8.0 read it without `--encoding`; unchanged if they refused it."""
+        encoding = codecs.lookup(self._named_encoding or self.guessed_encoding or "utf-8").name
+        if text.isascii() or encoding.startswith("utf"):
+            return text
+        try:
+            return text.encode(encoding).decode(WESTERN_ENCODING)
+        except UnicodeError:
+            return text
 
     def _decode_legacy(self, lines: Iterator[tuple[int, str]]) -> Iterator[str]:
         """Yield the rest of a file, from its first line that is not UTF-8."""
@@ -91,16 +100,14 @@ class LineDecoder:
             sample.append(numbered)
             length += len(numbered[1])
         first_number = sample[0][0]
-        encoding = self.guessed_encoding = guess_legacy_encoding(_to_bytes("".join(line for _, line in sample)))
-        if encoding is None:
-            raise CorruptionError(f"line {first_number} is in no known encoding: {_ENCODING_ADVICE}")
+        encoding = self.guessed_encoding = choose_encoding([(number, _to_bytes(line)) for number, line in sample])
         for number, line in chain(sample, lines):
             if not line.isascii() and not _UNDECODED_BYTES.search(line):
                 raise _mixed_encodings_error(number, first_number)
             try:
                 yield _to_bytes(line).decode(encoding)
             except UnicodeDecodeError:
-                raise CorruptionError(f"line {number} is neither UTF-8 nor {encoding}: {_ENCODING_ADVICE}") from None
+                raise CorruptionError(f"line {number} is neither UTF-8 nor {encoding}: {ENCODING_ADVICE}") from None
 
 
 def _read_lines(chunks: Iterator[bytes], encoding: str) -> Iterator[tuple[int, str]]:
@@ -112,7 +119,7 @@ def _read_lines(chunks: Iterator[bytes], encoding: str) -> Iterator[tuple[int, s
                 raise CorruptionError(f"line {number} has more than {FIELD_CHARACTERS_MAX} characters")
             yield number, line
     except UnicodeError:
-        raise CorruptionError(f"it was cut off, or is not all in {encoding}: {_ENCODING_ADVICE}") from None
+        raise CorruptionError(f"it was cut off, or is not all in {encoding}: {ENCODING_ADVICE}") from None
 
 
 def _to_bytes(line: str) -> bytes:
@@ -120,7 +127,7 @@ def _to_bytes(line: str) -> bytes:
 
 
 def _mixed_encodings_error(utf8_number: int, other_number: int) -> CorruptionError:
-    return CorruptionError(f"line {utf8_number} is in UTF-8, and line {other_number} is not: {_ENCODING_ADVICE}")
+    return CorruptionError(f"line {utf8_number} is in UTF-8, and line {other_number} is not: {ENCODING_ADVICE}")
 
 
 class _ChunkStream(io.RawIOBase):

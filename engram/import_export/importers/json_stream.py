@@ -34,6 +34,12 @@ _SPEAKER_FIELDS: Final = frozenset({"role", "from"})
 OWNER_FIELDS: Final = frozenset({"user_id", "session_id", "thread_id"})
 """Members of the outermost object that are added to the records of the lists after them."""
 
+ACCOUNT_KEY: Final = "\0account"
+"""Key of a chat in Telegram's export of an account, under which the reader puts the account's `personal_information`."""
+
+_ACCOUNT_CHAT_FIELDS: Final = frozenset({"chats", "left_chats"})
+"""Members of that export whose object has chats in its `list`."""
+
 LOOKAHEAD_CHARACTERS: Final = 8 * 1024 * 1024
 """Records are held back for this much text, as the object around them may name their owner after the list."""
 
@@ -46,6 +52,10 @@ _TRUNCATION_MARGIN: Final = 16
 _closing: Final = re.compile(r"[]}]")
 _space: Final = re.compile(r"[ \t\r\n]*")
 _decoder: Final = json.JSONDecoder(strict=False)
+
+_HEX_ESCAPE: Final = re.compile(r"\\x([01][0-9A-F])")
+"""Telegram has written control characters like this, which is no JSON."""
+_BACKSLASH_OR_HEX_ESCAPE: Final = re.compile(rf"\\\\|{_HEX_ESCAPE.pattern}")
 
 _BEFORE_JSON: Final = codecs.BOM_UTF8 + codecs.BOM_UTF16 + b"\0 \t\r\n"
 
@@ -185,10 +195,12 @@ class _JsonScanner:
 
     def _read_member(self, others: dict[str, object]) -> Iterator[Record]:
         """Take a member of an object. Yield its records if it is a list of them, else add it to `others`."""
-        name = self._read_value()
-        if not isinstance(name, str):
-            raise self.syntax_error()
-        self._expect(":")
+        name = self._read_name()
+        if name in _ACCOUNT_CHAT_FIELDS and self.peek_character() == "{":
+            yield from self._read_account_chats(name, others)
+            return
+        if name == "personal_information" and not _ACCOUNT_CHAT_FIELDS.isdisjoint(others):
+            raise CorruptionError(f"it names its Telegram account after the chats: move {name!r} before them")
         if name not in RECORD_LIST_FIELDS or self.peek_character() != "[":
             others[name] = self._read_value()
             return
@@ -200,6 +212,29 @@ class _JsonScanner:
         owners = {key: others[key] for key in OWNER_FIELDS & others.keys()}
         for each in chain(first, elements):
             yield {**owners, **each} if isinstance(each, dict) else _as_record(each)
+
+    def _read_account_chats(self, name: str, others: dict[str, object]) -> Iterator[Record]:
+        """Take the object of a member. Yield the chats in its `list`, and add the rest to `others`."""
+        rest: dict[str, object] = {}
+        others[name] = rest
+        self._expect("{")
+        separator = "," if self.peek_character() != "}" else self._expect("}")
+        while separator == ",":
+            key = self._read_name()
+            if key == "list" and self.peek_character() == "[":
+                account = {ACCOUNT_KEY: others.get("personal_information")}
+                yield from ({**_as_record(chat), **account} for chat in self.read_array())
+            else:
+                rest[key] = self._read_value()
+            separator = self._expect(",}")
+
+    def _read_name(self) -> str:
+        """Take the name of a member, and its colon."""
+        name = self._read_value()
+        if not isinstance(name, str):
+            raise self.syntax_error()
+        self._expect(":")
+        return name
 
     def read_embedded_json(self) -> str:
         """Take a string that contains JSON, and return its content."""
@@ -231,6 +266,9 @@ class _JsonScanner:
             try:
                 value, self._position = _decoder.raw_decode(self._text, self._position)
             except json.JSONDecodeError as error:
+                if _HEX_ESCAPE.match(self._text, error.pos) and error.msg.startswith("Invalid \\escape"):
+                    self._replace_hex_escapes()
+                    continue
                 position, end = self._discarded_characters + error.pos, self._discarded_characters + len(self._text)
                 rest = self._text[error.pos : error.pos + _TRUNCATION_MARGIN + 1]
                 is_open = error.msg.startswith("Unterminated")
@@ -248,6 +286,13 @@ class _JsonScanner:
                     "arrays and objects inside one another"
                 )
             return value
+
+    def _replace_hex_escapes(self) -> None:
+        """Turn those in the rest of the buffer into escapes of JSON. Later positions in errors stay those of the file."""
+        rest = self._text[self._position :]
+        self._text = _BACKSLASH_OR_HEX_ESCAPE.sub(lambda match: rf"\u00{match[1]}" if match[1] else match[0], rest)
+        self._discarded_characters += self._position + len(rest) - len(self._text)
+        self._position = 0
 
     def _fill_buffer(self, characters: int = 1) -> bool:
         """Buffer at least `characters` more characters, or the rest of the text; return whether any were added."""

@@ -53,7 +53,7 @@ class MessageIdChooser:
         return stored and _Holder(hash((stored.role, stored.text)), stored.at_ms)
 
     def _is_same(self, holder: _Holder, message: ForeignMessage) -> bool:
-        if holder.text_hash != hash((message.role, message.text)):
+        if holder.text_hash not in {hash((message.role, text)) for text in (message.text, message.identifying_text)}:
             return False
         if message.message_id != message.source_id:  # an earlier row of its own file has the id
             return holder.at_ms == message.at_ms

@@ -16,10 +16,10 @@ import msgspec
 
 from engram.chat_formats.compare import DEPTH_MAX
 from engram.chat_formats.links import LINK_FIELD
-from engram.chat_formats.parse import parse_message
+from engram.chat_formats.parse import ParsedMessage, parse_message
 from engram.errors import CorruptionError, InvalidError
 from engram.import_export.import_choices import ColumnUse
-from engram.import_export.importers import telegram
+from engram.import_export.importers import quoting, telegram
 from engram.import_export.importers.addresses import find_addresses, find_field
 from engram.import_export.importers.attribution import (
     NO_OWNER_OPTIONS,
@@ -31,6 +31,7 @@ from engram.import_export.importers.attribution import (
 from engram.import_export.importers.conversation import (
     ForeignConversation,
     ForeignMessage,
+    Misreading,
     as_dict,
     as_list,
     id_or_hash,
@@ -38,7 +39,8 @@ from engram.import_export.importers.conversation import (
     sanitize_text,
 )
 from engram.import_export.importers.csv_columns import find_columns
-from engram.import_export.importers.json_stream import Record
+from engram.import_export.importers.json_stream import ACCOUNT_KEY, Record
+from engram.import_export.importers.marks import Marks, read_marks
 from engram.import_export.importers.metadata import DROPPED_METADATA_REASON, filter_metadata
 from engram.import_export.importers.owners import (
     ENVELOPE_KEY,
@@ -55,6 +57,7 @@ from engram.import_export.importers.owners import (
 from engram.import_export.importers.replies import find_link_fields
 from engram.import_export.importers.senders import INVALID_NAME_REASON, SenderCheck, find_name
 from engram.import_export.importers.speakers import (
+    NO_WORDS,
     OTHER_SPEAKERS,
     ROLE_BY_LOG_SPEAKER,
     ROLE_BY_SPEAKER,
@@ -77,6 +80,12 @@ IDS_KEY: Final = "\0ids"
 
 LINK_ID_KEY: Final = "\0link_id"
 """Under this one it puts `link_id` of `ForeignMessage`."""
+
+MARKS_KEY: Final = "\0marks"
+"""Under this one it puts `Marks`, as a plain tuple."""
+
+MISREADING_KEY: Final = "\0misreading"
+"""Under this one it puts a `Misreading`, as a plain tuple, or None."""
 
 _SENDER_FIELDS: Final = ("from", "sender")
 _ROLE_FIELDS: Final = ("role", *_SENDER_FIELDS, "type")
@@ -115,6 +124,9 @@ _CONSUMED_NORMALIZED_FIELDS: Final = frozenset(
         ROW_KEY,
         IDS_KEY,
         LINK_ID_KEY,
+        MARKS_KEY,
+        MISREADING_KEY,
+        telegram.SENDER_ROLE_KEY,
     }
 )
 """Further such fields, matched in any spelling."""
@@ -148,7 +160,11 @@ def matches_format(record: Record) -> bool:
 
 def has_speaker(record: Record) -> bool:
     """Return whether it is a message or holds some, even if their roles are unknown."""
-    return any(_names_speaker(as_dict(each)) for each in (record, *_nested_messages(record))) or matches_format(record)
+    return (
+        any(_names_speaker(as_dict(each)) for each in (record, *_nested_messages(record)))
+        or matches_format(record)
+        or (ACCOUNT_KEY in record and telegram.is_chat(record))
+    )
 
 
 def use_authors_as_senders(record: Record) -> Record:
@@ -183,7 +199,7 @@ def read_records(
     counts: Counter[int] = Counter()
     singles: defaultdict[tuple[str, bool], array[int]] = defaultdict(lambda: array("q"))
     with RecordSpool() as spool:
-        for record in _check_records(records, options):
+        for record in _check_records(map(telegram.prepare_record, records), options):
             number, owners = None, find_owners(record)
             if has_speaker(record):
                 first = _choose_first_number(record)
@@ -224,7 +240,7 @@ def _check_records(records: Iterable[Record], options: OwnerOptions) -> Iterator
     senders = SenderCheck()
     for record in records:
         for message in map(as_json_object, _nested_messages(record) or [record]):
-            if _names_speaker(message):
+            if _names_speaker(message) and telegram.SENDER_ROLE_KEY not in message:
                 _check_speaker(message, options.roles, senders)
             missing = {name for name in missing if find_field(_find_row(message).fields, name) is None}
             speakers.add(_raw_role(message))
@@ -268,6 +284,7 @@ def _legacy_conversation(record: Record, default_id: str) -> ForeignConversation
     session_id = next((record[key] for key in keys if record.get(key)), None)
     return ForeignConversation(
         session_id=id_or_hash(session_id) if session_id else default_id,
+        has_shared_id=ACCOUNT_KEY in record,
         title=sanitize_text(record.get("title")),
         user_id=id_or_hash(record["user_id"]) if record.get("user_id") else None,
     )
@@ -276,7 +293,9 @@ def _legacy_conversation(record: Record, default_id: str) -> ForeignConversation
 def _convert_message_list(record: Record, default_id: str, options: OwnerOptions) -> Iterator[ForeignConversation]:
     """Yield the conversation in a record with a list of messages: several if they name different sessions or owners."""
     previous = msgspec.structs.replace(_legacy_conversation(record, default_id), at_ms=_find_time_ms(record))
-    messages = [telegram.name_deleted_account(as_json_object(each)) for each in _nested_messages(record)]
+    messages = [telegram.complete_message(as_json_object(each)) for each in _nested_messages(record)]
+    if _is_marked_private(record.get("private")):
+        messages = [{"private": True, **each} for each in messages]
     if is_newest_first(map(_find_time_ms, messages)):
         messages.reverse()
     entries = [
@@ -286,7 +305,9 @@ def _convert_message_list(record: Record, default_id: str, options: OwnerOptions
     # The list is one conversation if it has an id of its own, whatever ids its messages have.
     has_id = find_session_id(record) is not None or previous.session_id != default_id
     sessions: defaultdict[str, list[int]] = defaultdict(list)
-    session_id = find_session_id(record) or previous.session_id
+    # Earlier versions gave all lists with an id such as 12.0 the same session.
+    whole_id = id_to_string(record["id"]) if has_id and isinstance(record.get("id"), float) else None
+    session_id = find_session_id(record) or whole_id or previous.session_id
     if not has_id:
         session_id = next(filter(None, map(find_session_id, messages)), session_id)
     for position, message in enumerate(messages):
@@ -451,9 +472,10 @@ def _convert_message(
     inner = {**record, **as_dict(record.get("data"))}  # the form of LangChain
     reply_to = _find_link(inner)
     plain = _build_api_message(record, role) | ({LINK_FIELD: reply_to} if reply_to else {})
-    parsed = former = parse_message(plain)
-    if "content" not in inner and (joined := telegram.join_entities(inner.get("text"))):
-        parsed = parse_message({**plain, "content": sanitize_text(joined)})
+    former = parse_message(plain)
+    marks = _find_marks(inner, former)
+    content, text_marks = _mark_content(inner, plain.get("content"), marks)
+    parsed = former if content == plain.get("content") else parse_message({**plain, "content": content})
     source_id = next((inner[key] for key in _ID_FIELDS if inner.get(key)), None)
     message_id, former_id = (
         id_or_hash(source_id, each, parsed.role, former.text) for each in (position, entry.position)
@@ -461,6 +483,7 @@ def _convert_message(
     row_id, content_id = "", ""
     if isinstance(ids := record.get(IDS_KEY), tuple):
         row_id, content_id, former_id = ids[0], ids[1], ids[2] or former_id
+    misreading = record.get(MISREADING_KEY)
     name = sanitize_text(inner.get("name"))
     sender_name = "" if name else sanitize_text(_find_sender_name(record, parsed.role))
     return ForeignMessage(
@@ -474,12 +497,34 @@ def _convert_message(
         name=name or sender_name or None,
         metadata=metadata,
         original=parsed.original,
-        private=_is_marked_private(inner.get("private")),
+        private=marks.is_private,
+        internal_field=marks.internal_field,
+        text_marks=text_marks,
+        misreading=Misreading(*misreading) if isinstance(misreading, tuple) else None,
         former_text=None if former.text == parsed.text else former.text,
         is_named_after_sender=bool(sender_name),
         link_id=_find_link_id(inner),
         reply_to=reply_to,
     )
+
+
+def _find_marks(fields: Record, message: ParsedMessage) -> Marks:
+    if isinstance(marks := fields.get(MARKS_KEY), tuple):
+        return Marks(*marks)
+    fields = {**fields, "private": _is_marked_private(fields.get("private"))}
+    return read_marks(
+        fields, _raw_speaker(fields), message.role, f"in the message {message.text[:_LABEL_CHARACTERS]!r}"
+    )
+
+
+def _mark_content(fields: Record, content: object, marks: Marks) -> tuple[object, frozenset[str]]:
+    """Return a message's content with its forwarded, quoted and struck-out words marked, and which of these it has."""
+    text_marks: frozenset[str] = frozenset()
+    if "content" not in fields and (joined := telegram.join_entities(fields.get("text"))) and joined.text:
+        content, text_marks = sanitize_text(joined.text), joined.marks
+    if marks.forwarded_from is None:
+        return content, text_marks
+    return quoting.mark_forwarded(content, marks.forwarded_from), text_marks | {quoting.FORWARDED}
 
 
 def _build_api_message(record: Record, role: str | None) -> dict[str, Any]:
@@ -531,7 +576,7 @@ def _find_link_id(fields: Record) -> str:
 
 def _is_marked_private(value: object) -> bool:
     """Databases also dump a boolean as a number or a word. In doubt, the message is private."""
-    return bool(value) and str(value).lower() not in {"false", "f", "no", "0"}
+    return bool(value) and str(value).lower() not in NO_WORDS
 
 
 def _find_time_ms(record: Record) -> int | None:
@@ -563,6 +608,9 @@ def _find_role(record: Record, roles: Mapping[str, str]) -> str | None:
     if record.keys().isdisjoint(_TEXT_FIELDS) and not _is_api_message(record):
         return None
     other = roles.get(OTHER_SPEAKERS) if _names_speaker(record) else None
+    if isinstance(known := record.get(telegram.SENDER_ROLE_KEY), tuple) and _names_speaker(record):
+        # `--role '*' user` settles the doubts about an account's groups, and its known bots stay bots.
+        return roles.get(speaker.casefold()) or (str(known[0]) if other in {None, "user"} else other)
     return roles.get(speaker.casefold()) or ROLE_BY_LOG_SPEAKER.get(normalize(speaker)) or other
 
 

@@ -1,6 +1,7 @@
 """Chooses the session of an imported conversation, so that no session gets the messages of other owners."""
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Iterator, Mapping
+from itertools import product
 from typing import NamedTuple, Protocol
 
 from engram.errors import ConfigError
@@ -20,6 +21,7 @@ class StoredMessage(NamedTuple):
     role: str
     text: str
     at_ms: int
+    is_private: bool = False
 
 
 class TargetNode(Protocol):
@@ -67,7 +69,8 @@ class SessionResolver:
         # Without owners in the file, a session that is another user's means a wrong --user: that stays a conflict.
         names_owners = bool(conversation.user_id or conversation.agent_id) or owners.user_id != previous_user
         if session_id not in self._claims:
-            self._claims[session_id] = (self._lookup_owners(session_id) if names_owners else None) or owners
+            may_be_taken = names_owners or conversation.has_shared_id
+            self._claims[session_id] = (self._lookup_owners(session_id) if may_be_taken else None) or owners
         if self._claims[session_id] != owners:
             session_id = id_or_hash(f"{session_id}-{id_or_hash('', session_id, *owners)}")
         if self._node is None:
@@ -98,12 +101,35 @@ class SessionResolver:
         stored = self._node.get_message(session_id, message.former_id or message.message_id)
         return session_id if stored is not None and stored.text in {message.text, message.former_text} else ""
 
+    def find_outdated_copy(self, session: TargetSession, message: ForeignMessage, message_id: str) -> str:
+        """Return the session that has this message with wrong letters, without its marks, or although it is internal; else nothing."""
+        sessions = (session.misfiled_in, session.formerly, session.session_id)
+        if misreading := message.misreading:
+            for session_id, stored in self._iter_stored((misreading.session_id, *sessions), misreading.message_ids):
+                if stored.text == misreading.text and (session_id, stored.text) != (session.session_id, message.text):
+                    return session_id
+        if not (message.internal_field or message.private or message.text_marks):
+            return ""
+        for session_id, stored in self._iter_stored(sessions, (message_id, message.former_id)):
+            lacks_marks = bool(message.text_marks) and stored.text != message.text
+            is_exposed = bool(message.internal_field) or (message.private and not stored.is_private)
+            if lacks_marks or (is_exposed and stored.text in {message.text, message.former_text}):
+                return session_id
+        return ""
+
+    def _iter_stored(
+        self, session_ids: Iterable[str], message_ids: Iterable[str]
+    ) -> Iterator[tuple[str, StoredMessage]]:
+        """Yield the messages that the node has under any of these ids, each with its session. Empty ids are passed over."""
+        existing = filter(self._lookup_owners, filter(None, dict.fromkeys(session_ids)))
+        for session_id, message_id in product(existing, filter(None, dict.fromkeys(message_ids))):
+            if self._node is not None and (stored := self._node.get_message(session_id, message_id)) is not None:
+                yield session_id, stored
+
     def find_message(self, session: TargetSession, message_id: str) -> StoredMessage | None:
         """Return the message that the node would take for one with this id."""
-        for session_id in filter(self._lookup_owners, filter(None, (session.formerly, session.session_id))):
-            if self._node is not None and (stored := self._node.get_message(session_id, message_id)) is not None:
-                return stored
-        return None
+        found = self._iter_stored((session.formerly, session.session_id), [message_id])
+        return next((stored for _, stored in found), None)
 
     def has_message(self, session: TargetSession, message_id: str) -> bool:
         """Return whether the node has a message with this id, which may be any text."""

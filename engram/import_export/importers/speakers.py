@@ -28,6 +28,10 @@ ROLE_BY_LOG_SPEAKER: Final[Mapping[str, str]] = {
 }
 """All words, normalized."""
 
+YES_WORDS: Final = frozenset({"true", "t", "yes", "y", "1"})
+NO_WORDS: Final = frozenset({"false", "f", "no", "n", "0"})
+"""The values of a flag, normalized."""
+
 SKIP: Final = "skip"
 """In place of a role: the messages of this speaker are left out."""
 

@@ -348,19 +348,3 @@ def test_a_serial_number_of_excel_is_a_time_in_the_zone_of_the_file(header: str,
     [message] = messages(f"role;text;{header}\nuser;Hi;{cells}", time_zone=ZoneInfo("Europe/Berlin"))
 
     assert message.at_ms == datetime(2026, 5, 1, 7, tzinfo=UTC).timestamp() * 1000
-
-
-@pytest.mark.parametrize(
-    ("encoding", "text"),
-    [
-        ("cp1251", "Привет всем, я переехал в Казань."),
-        ("cp1250", "Dzień dobry, przeprowadziłam się do Łodzi."),
-        ("cp932", "こんにちは、先週大阪に引っ越しました。"),
-        ("cp1252", "I met José and Mrs Muñoz today."),
-    ],
-)
-def test_a_legacy_encoding_is_detected_also_after_many_lines_of_ascii(encoding: str, text: str) -> None:
-    texts = [*(f"Ticket {number} is closed." for number in range(100)), text, "Thanks."]
-    content = "role,text\n" + "".join(f'user,"{each}"\n' for each in texts)
-
-    assert [each.text for each in messages(content.encode(encoding))] == texts

@@ -73,7 +73,7 @@ def mixed(rng: random.Random, shape: Any) -> Any:
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", [7])
 @pytest.mark.parametrize("kind", FORMATS)
-def test_only_an_unusable_owner_or_role_stops_an_import_of_unexpected_shapes(kind: str, seed: int) -> None:
+def test_only_an_unusable_owner_role_or_mark_stops_an_import_of_unexpected_shapes(kind: str, seed: int) -> None:
     rng = random.Random(seed)
     samples = [mixed(rng, SHAPES[kind]) for _ in range(300)]
     conversion = ExportConverter(ConversionOptions(1_800_000_000_000, None, len))
@@ -88,7 +88,9 @@ def test_only_an_unusable_owner_or_role_stops_an_import_of_unexpected_shapes(kin
     lines += conversion.finish()
 
     assert all(entry.events for entry in ExportReader().feed(lines))
-    refusals = [refusal for refusal in refusals if "is not a known role" not in refusal]
+    refusals = [
+        refusal for refusal in refusals if not re.search("is not a known role|does not tell who may see", refusal)
+    ]
     assert all(refusal.lower().startswith(("user", "agent", "a record names")) for refusal in refusals), refusals
     assert conversion.messages + conversion.facts
 
