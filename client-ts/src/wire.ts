@@ -868,6 +868,8 @@ export interface ContextExplained {
   stores?: Record<string, "primary" | "redis">;
   /** The names in `shared` that have nothing for this prompt to read: perhaps misspelt. */
   shared_without_memory?: Array<string>;
+  /** Those of the conversation, and of the user's other sessions that were searched. */
+  without_text?: MessagesWithoutText | null;
 }
 
 /** A message that the search offered as a memory. */
@@ -989,6 +991,17 @@ export interface ScopeExplained {
   chosen_by?: "latest" | "nearest" | null;
   /** `lancedb` if it has searched the scope and found what was ranked; else the indexes in `memory`. */
   store?: "lancedb" | "memory" | null;
+}
+
+/**
+ * Messages that were stored without words, such as a picture, or a sound without its transcript. No search finds
+ * them.
+ */
+export interface MessagesWithoutText {
+  /** How many there are; tool calls and their results do not count. */
+  count: number;
+  /** Up to ten of them, of the sessions that changed last. */
+  latest: Array<MessageReference>;
 }
 
 /** The parameters of the `GET`. */

@@ -924,6 +924,8 @@ class ContextExplained(Result, frozen=True, kw_only=True, omit_defaults=True):
     """Where the `conversation` and the `facts` were read: in Redis, or in the node's primary store."""
     shared_without_memory: list[str] = []
     """The names in `shared` that have nothing for this prompt to read: perhaps misspelt."""
+    without_text: "MessagesWithoutText | None" = None
+    """Those of the conversation, and of the user's other sessions that were searched."""
 
 
 class CandidateExplained(Result, frozen=True, kw_only=True, omit_defaults=True):
@@ -1038,6 +1040,15 @@ class ScopeExplained(Result, frozen=True, kw_only=True, omit_defaults=True):
     """In a scope that is too wide: `nearest` if LanceDB helped to choose the sessions, else `latest`."""
     store: str | None = None
     """`lancedb` if it has searched the scope and found what was ranked; else the indexes in `memory`."""
+
+
+class MessagesWithoutText(Result, frozen=True, kw_only=True, omit_defaults=True):
+    """Messages that were stored without words, such as a picture, or a sound without its transcript. No search finds them."""
+
+    count: int
+    """How many there are; tool calls and their results do not count."""
+    latest: "list[MessageReference]" = []
+    """Up to ten of them, of the sessions that changed last."""
 
 
 class SessionContextBody(Result, frozen=True, kw_only=True, omit_defaults=True):

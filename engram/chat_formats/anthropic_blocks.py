@@ -6,6 +6,8 @@ from typing import Any, Final
 
 import msgspec
 
+from engram.chat_formats.parse import SOUND_PART_TYPES
+
 Block = dict[str, Any]
 
 _ANTHROPIC_ONLY_TYPES: Final = re.compile(
@@ -20,8 +22,17 @@ ANTHROPIC_ONLY_FIELDS: Final = frozenset({"cache_control", "citations"})
 THINKING_BLOCK_TYPES: Final = frozenset({"thinking", "redacted_thinking"})
 """Claude's thinking, which its API takes back only after the very prompt that it was made with."""
 
-_RESPONSES_PART_TYPES: Final = frozenset({"input_text", "output_text", "input_image", "input_file"})
+_RESPONSES_PART_TYPES: Final = frozenset(
+    {"input_text", "output_text", "input_image", "input_file", "input_video_reference"}
+)
 """Types of parts in OpenAI's Responses."""
+
+REALTIME_MARK: Final = {"object": "realtime.item"}
+REALTIME_ID_PREFIX: Final = "item_"
+"""The Realtime API may leave out the mark, but begins its ids so."""
+
+_SOUND_SOURCE_FIELDS: Final = ("input_audio", "audio_url", "file_id")
+"""Where a part has its sound: the first in Chat Completions, the others in the Responses API."""
 
 _CHAT_FIELDS: Final = ("tool_calls", "tool_call_id", "function_call", "thinking_blocks", "images")
 _CHAT_PART_TYPES: Final = frozenset({"image_url", "file", "input_audio", "document_url"})
@@ -42,7 +53,20 @@ def is_responses_item(message: Mapping[str, Any]) -> bool:
     part_types = _part_types(message)
     if message.get("type") == "message" and "refusal" in part_types:
         return True
+    if any(part.get("audio_url") or part.get("file_id") for part in _list_sounds(message)):
+        return True
     return not part_types.isdisjoint(_RESPONSES_PART_TYPES)
+
+
+def is_realtime_item(message: Mapping[str, Any]) -> bool:
+    """Return whether a message is an item of OpenAI's Realtime API. It resembles one of Responses, which refuses it."""
+    if REALTIME_MARK.items() <= message.items():
+        return True
+    return any(not any(map(part.get, _SOUND_SOURCE_FIELDS)) for part in _list_sounds(message))
+
+
+def _list_sounds(message: Mapping[str, Any]) -> list[Block]:
+    return [part for part in list_parts(message) if part.get("type") in SOUND_PART_TYPES]
 
 
 def has_anthropic_content(message: Mapping[str, Any]) -> bool:

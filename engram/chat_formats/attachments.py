@@ -19,6 +19,7 @@ MEDIA_TYPES: Final = frozenset(
         "file",
         "input_file",
         "input_audio",
+        "input_video_reference",
         "video_url",
         "container_upload",
     }

@@ -9,10 +9,18 @@ from contextvars import ContextVar
 from functools import cached_property
 from typing import Any, Final, NamedTuple, Protocol
 
-from engram.chat_formats.anthropic_blocks import Block, is_responses_item, parse_call_arguments, to_anthropic_blocks
+from engram.chat_formats.anthropic_blocks import (
+    REALTIME_ID_PREFIX,
+    REALTIME_MARK,
+    Block,
+    is_responses_item,
+    parse_call_arguments,
+    to_anthropic_blocks,
+)
 from engram.chat_formats.attachments import Attachments, extract_attachments
 from engram.chat_formats.provider_tools import is_provider_call
 from engram.chat_formats.render import Dialect, Message, StoredMessage, render_for_dialect, restore_sanitized
+from engram.chat_formats.written_form import to_written_form
 
 CACHED_BYTES_MAX: Final = 32 * 1024 * 1024
 """A request may build an index on its way, and then reads all messages of a user."""
@@ -52,7 +60,9 @@ class DecodedMessage:
 
     def __init__(self, message: IdentifiedMessage) -> None:
         self._message = message
-        self.sent: Final = restore_sanitized(message)
+        self.sent: Final = to_written_form(restore_sanitized(message), message.text)
+        if message.message_id.startswith(REALTIME_ID_PREFIX) and "type" in self.sent:
+            self.sent.update(REALTIME_MARK)
         self._renderings: dict[Dialect, Sequence[Message]] = {}
         self._attachments: dict[Dialect, Attachments] = {}
 

@@ -41,6 +41,9 @@ ROLE_BY_ITEM_TYPE: Final[Mapping[str, Role]] = {
 """Roles for the item types of OpenAI's Responses API that have none, except calls and their outputs."""
 
 TEXT_PART_TYPES: Final = ("text", "input_text", "output_text", "refusal")
+SOUND_PART_TYPES: Final = ("input_audio", "output_audio", "audio")
+"""Types of parts that may have a transcript. The last is that of the Realtime API's beta."""
+
 _HIDDEN_PART_TYPES: Final = frozenset({"thinking", "redacted_thinking", "reasoning", "compaction"})
 """Types of parts whose text is not shown to the user."""
 
@@ -86,7 +89,7 @@ def parse_message(message: Mapping[str, Any], field_path: str = "") -> ParsedMes
             f"{field_path}content is {_describe_value(content)}; it takes a string, or an array of parts"
         )
     text = content if isinstance(content, str) else join_texts(content or [], f"{field_path}content")
-    text = text if text.strip() else _fallback_text(message, field_path)
+    text = _add_field_words(text, message) or _read_output(message, field_path)
     stored = {
         key: value for key, value in message.items() if key == "content" or not (key in NATIVE_FIELDS or value is None)
     }
@@ -104,6 +107,36 @@ def join_texts(parts: Sequence[Any], field_path: str) -> str:
         InvalidError: A part is invalid.
     """
     return "\n".join(_join_cited_fragments(_extract_fragments(parts, field_path)))
+
+
+def is_transcribed(part: Mapping[str, Any]) -> bool:
+    """Return whether a part is a sound with its words."""
+    return bool(read_transcript(part))
+
+
+def read_transcript(part: Mapping[str, Any]) -> str:
+    """Return the words of a sound; empty for another part, and for a sound that comes without them."""
+    if part.get("type") not in SOUND_PART_TYPES:
+        return ""
+    return _keep_words(part.get("transcript")) or _keep_words(part.get("text"))
+
+
+def read_field_words(message: Mapping[str, Any]) -> dict[str, str]:
+    """Return what a reply says beside its content, by field: a transcript, a refusal, or why Claude has refused."""
+    words = {
+        "audio": _read_inner_words(message.get("audio"), "transcript"),
+        "refusal": _keep_words(message.get("refusal")),
+        "stop_details": _read_inner_words(message.get("stop_details"), "explanation"),
+    }
+    return {field: text for field, text in words.items() if text}
+
+
+def _read_inner_words(value: object, key: str) -> str:
+    return _keep_words(value.get(key)) if isinstance(value, dict) else ""
+
+
+def _keep_words(value: object) -> str:
+    return value if isinstance(value, str) and value.strip() else ""
 
 
 def role_for_item_type(kind: object) -> Role | None:
@@ -145,13 +178,17 @@ def _is_tool_list(message: Mapping[str, Any]) -> bool:
     return message.get("type") == "additional_tools" and "content" not in message
 
 
-def _fallback_text(message: Mapping[str, Any], field_path: str) -> str:
-    """Return the text of a message whose content has none: a refusal, an audio transcript, or a tool's output."""
-    refusal, audio, output = message.get("refusal"), message.get("audio"), message.get("output")
-    text = refusal or (audio.get("transcript") if isinstance(audio, dict) else None) or output
-    if isinstance(text, list):
-        text = join_texts(text, f"{field_path}output")
-    return text if isinstance(text, str) and text.strip() else ""
+def _add_field_words(text: str, message: Mapping[str, Any]) -> str:
+    """Return the text of a message's content with its other words. Gateways and apps may have copied these into the content."""
+    others = [words for words in read_field_words(message).values() if words.strip() not in text]
+    return "\n".join(filter(_keep_words, [text, *others]))
+
+
+def _read_output(message: Mapping[str, Any], field_path: str) -> str:
+    """Return the text of a tool's output."""
+    field = "result" if message.get("type") == "program_output" else "output"
+    output = message.get(field)
+    return _keep_words(join_texts(output, f"{field_path}{field}") if isinstance(output, list) else output)
 
 
 class _TextFragment(NamedTuple):
@@ -202,6 +239,7 @@ def _extract_part_fragments(part: Mapping[str, Any], field_path: str) -> Iterato
     yield None
     if kind in _HIDDEN_PART_TYPES:
         return
+    yield _TextFragment(_read_own_words(part, field_path), is_cited=False)
     source = part.get("source") if kind == "document" else None
     if isinstance(source, dict):
         if source.get("type") == "text":
@@ -213,6 +251,13 @@ def _extract_part_fragments(part: Mapping[str, Any], field_path: str) -> Iterato
     elif isinstance(inner, dict | list):
         yield from _extract_fragments(inner if isinstance(inner, list) else [inner], f"{field_path}.content")
     yield None
+
+
+def _read_own_words(part: Mapping[str, Any], field_path: str) -> str:
+    """Return the words that a part other than a text has outside its `content`."""
+    if part["type"] in SOUND_PART_TYPES and part.get("transcript") is not None:
+        _require_text(part, "transcript", field_path)
+    return _keep_words(part.get("text")) if part["type"] == "advisor_result" else read_transcript(part)
 
 
 def _require_text(part: Mapping[str, Any], key: str, field_path: str) -> str:

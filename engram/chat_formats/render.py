@@ -10,6 +10,7 @@ from engram.chat_formats.anthropic_blocks import (
     ANTHROPIC_ONLY_FIELDS,
     Block,
     has_anthropic_content,
+    is_realtime_item,
     is_responses_item,
     list_parts,
     to_anthropic_blocks,
@@ -88,7 +89,7 @@ def render_for_dialect(sent: Message, stored_role: Role, dialect: Dialect) -> Se
 
     A message that was sent in this dialect is returned as it was, with its tool calls, results and images. Any other is translated.
     For OpenAI (Chat Completions), each tool result becomes a message of its own. Content without an equivalent in the dialect (signed
-    thinking, calls of server-side tools, audio) is dropped, so the result may be empty. For Anthropic, a tool result is a user message
+    thinking, calls of server-side tools, sounds) is dropped, so the result may be empty. For Anthropic, a tool result is a user message
     that must directly follow its call, so the caller has to merge consecutive messages of one role. A `system` message keeps its role.
     """
     if dialect == "anthropic":
@@ -99,14 +100,15 @@ def render_for_dialect(sent: Message, stored_role: Role, dialect: Dialect) -> Se
             return [{"role": role, "content": content}]
         return [{"role": role, "content": blocks}] if blocks else []
     if dialect == "responses":
-        if is_responses_item(sent) or ("phase" in sent and sent.get("content") and stored_role == "assistant"):
+        has_phase = "phase" in sent and sent.get("content") and stored_role == "assistant"
+        if (is_responses_item(sent) or has_phase) and not is_realtime_item(sent):
             return [to_request_item(sent)]
         if sent.get("images"):
             messages: Iterable[Message] = _blocks_to_openai_messages(stored_role, to_anthropic_blocks(sent))
         else:
             messages = render_for_dialect(sent, stored_role, "openai")
         return [item for message in messages for item in convert_chat_message(message)]
-    if is_responses_item(sent) or has_anthropic_content(sent):
+    if is_responses_item(sent) or is_realtime_item(sent) or has_anthropic_content(sent):
         return list(_blocks_to_openai_messages(stored_role, to_anthropic_blocks(sent)))
     return [_to_openai_request_message(sent)] if sent.get("content") != [] or sent.get("tool_calls") else []
 

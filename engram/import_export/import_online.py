@@ -18,6 +18,7 @@ from typing import Final, NamedTuple
 
 import msgspec
 
+from engram.chat_formats.stored_words import lacks_words
 from engram.commands import MessageVectors
 from engram.disk.database import Connection
 from engram.errors import (
@@ -402,7 +403,7 @@ class OnlineImporter:
         counts.log_index = receipt.log_index
         for event, verdict in zip(events, receipt.verdicts, strict=True):
             if isinstance(event, MessageAppended) and verdict.outcome is Outcome.ACCEPTED:
-                self._metrics.count_messages_added(event.role, 1)
+                self._metrics.count_messages_added(event.role, 1, lacks_words=lacks_words(event))
             if isinstance(event, DELETION_EVENTS):
                 counts.deleted_index = receipt.log_index
 

@@ -5,7 +5,7 @@ from typing import Final
 import msgspec
 
 from engram.chat_formats.block_copies import strip_block_copies
-from engram.chat_formats.parse import is_part_with_text
+from engram.chat_formats.parse import is_part_with_text, read_transcript
 from engram.chat_formats.reasoning import strip_reasoning
 from engram.chat_formats.render import restore_original
 from engram.chat_formats.sanitize import sanitize_message
@@ -46,13 +46,15 @@ def has_user_text(message: MessageRow) -> bool:
 
 
 def typed_text(message: MessageRow) -> str:
-    """Return what the user wrote in a message, without the attached documents and tool results that its text also has."""
+    """Return what the user wrote or said in a message, without the attached documents and tool results that its text also has."""
     original = None if message.original is None else restore_original(message.original, message.text)
     content = original.get("content") if isinstance(original, dict) else None
     if not isinstance(content, list):
         return strip_block_copies(message.text)
     texts = (
-        part.get("text") for part in content if isinstance(part, dict) and is_part_with_text(part, part.get("text"))
+        part.get("text") if is_part_with_text(part, part.get("text")) else read_transcript(part) or None
+        for part in content
+        if isinstance(part, dict)
     )
     return strip_block_copies("\n".join(text for text in texts if isinstance(text, str)))
 

@@ -12,6 +12,7 @@ import msgspec
 from engram.chat_formats.decoding import decode
 from engram.chat_formats.look_ups import list_look_ups
 from engram.chat_formats.provider_tools import find_paused_dialect
+from engram.chat_formats.stored_words import lacks_words
 from engram.chat_formats.tool_use import list_calls, read_tool_ids
 from engram.disk.database import Connection
 from engram.projections.primary.queries import messages_between, snapshot
@@ -93,6 +94,16 @@ def list_requests(connection: Connection, session_key: int, ordinals: range) -> 
 def list_system_messages(connection: Connection, session_key: int, ordinals: range) -> list[int]:
     """Return the ordinals of the app's messages that have a text."""
     return _list_ordinals(connection, session_key, ordinals, "role = 'system' AND tokens > 0")
+
+
+def list_without_text(connection: Connection, session_key: int, ordinals: range) -> list[int]:
+    """Return the ordinals of the messages that have neither words nor a step of a tool."""
+    with snapshot(connection):
+        return [
+            ordinal
+            for ordinal in _list_ordinals(connection, session_key, ordinals, "tokens = 0")
+            if any(map(lacks_words, messages_between(connection, session_key, ordinal, ordinal + 1, 1)))
+        ]
 
 
 def list_turn_starts(connection: Connection, session_key: int, ordinals: range) -> list[int]:

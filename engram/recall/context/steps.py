@@ -33,6 +33,7 @@ from engram.recall.context.packing.response import (
     CandidateExplained,
     Context,
     ContextExplained,
+    MessagesWithoutText,
     add_excerpts,
     build_context_response,
     explain_candidates,
@@ -40,6 +41,7 @@ from engram.recall.context.packing.response import (
 from engram.recall.context.request import ContextRequest
 from engram.recall.context.selection.query import ContextQuery, build_context_query
 from engram.recall.context.threads import run_on_messages
+from engram.recall.context.without_text import read_messages_without_text
 from engram.recall.hits.search_types import PleaHit, SearchHit, SearchResult
 from engram.recall.ranking.candidates import Selection
 from engram.recall.ranking.explanation import add_scopes
@@ -84,6 +86,8 @@ class Recalled(NamedTuple):
     files: FilesSection
     notes: Profile
     instructions: Instructions
+    without_text: MessagesWithoutText | None = None
+    """It is read only for `explain`."""
 
     @property
     def outside_count(self) -> int:
@@ -129,7 +133,10 @@ class ContextSteps:
             result = result._replace(standing=result.standing._replace(pleas=pleas))
         files = await read_files_section(self.searcher, inputs)
         self._timer.end_stage("search")
-        return await skip_faulty_messages(partial(self._admit, inputs, sections, files, notes), result)
+        recalled = await skip_faulty_messages(partial(self._admit, inputs, sections, files, notes), result)
+        if not inputs.request.explain:
+            return recalled
+        return recalled._replace(without_text=await read_messages_without_text(self._reads, inputs.sources))
 
     async def read_notes(self, inputs: ContextInputs) -> Profile:
         """Return them if they are shown, or if guesses need them for admission."""
@@ -268,6 +275,7 @@ class ContextSteps:
             took_ms=self._timer.took_ms,
             stores=self.loader.short_term.stores,
             vectors={kind: list(map(describe_model, names)) for kind, names in models.items() if names},
+            without_text=parts[0].without_text,
         )
 
 

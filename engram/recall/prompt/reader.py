@@ -13,6 +13,7 @@ from engram.projections.primary.speaker_role import speaker_role
 from engram.projections.primary.turns import CallFinder, is_request
 from engram.recall.context.conversation_reader import LOOK_BACK_MESSAGES
 from engram.recall.context.inputs import ContextInputs, ContextSources
+from engram.recall.context.packing.originals import recover_words
 from engram.recall.context.packing.response import Context
 from engram.recall.context.recent_messages import find_current_task
 from engram.recall.context.request import ContextRequest, PromptRequest
@@ -90,6 +91,7 @@ async def draft_prompt(turns: ChatTurnReader, request: ContextRequest, prompt: P
     sources = await _load_sources(steps, request, turn.question)
     messages_max = 4 * (prompt.window_count or WINDOW_COUNT_MAX)
     history = await read_history(steps.loader.reads, sources, turn.question, max_tokens, messages_max)
+    history = history._replace(messages=[recover_words(each, steps.tokens.count) for each in history.messages])
     history = await mark_old_turns(history, steps, sources.session, request.private)
     history = await mark_other_speakers(history, steps, sources)
     history = await follow_links(history, steps, turn.question, request.private)

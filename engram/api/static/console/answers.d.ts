@@ -180,6 +180,7 @@ export interface ContextExplained {
   vectors?: Record<string, string[]>;
   stores?: Record<string, "primary" | "redis">;
   shared_without_memory?: string[];
+  without_text?: MessagesWithoutText | null;
 }
 
 export interface ContextTurns {
@@ -963,6 +964,11 @@ export interface MessageView {
 
 export interface MessagesDone {
   messages: MessageDone[];
+}
+
+export interface MessagesWithoutText {
+  count: number;
+  latest: MessageReference[];
 }
 
 export interface ModelCheckView {

@@ -198,10 +198,15 @@ def _quote_markup(form: Message, message: MessageRow) -> Message:
 
 def to_openai_turns(messages: Iterable[Message]) -> list[Message]:
     """Return messages of Chat Completions with only the fields, and in the order, that the API accepts."""
-    named = (each if _openai_name.fullmatch(each.get("name") or "") else each | {"name": None} for each in messages)
+    named = (each if _keeps_name(each) else each | {"name": None} for each in messages)
     turns = [msgspec.convert({"content": None, **message}, _OpenAiTurn) for message in named]
     ordered: list[Message] = msgspec.to_builtins(list(_move_results_after_calls(turns)))
     return ordered
+
+
+def _keeps_name(message: Message) -> bool:
+    """Some servers refuse the name of an assistant. Where several speak, their texts begin with it."""
+    return message["role"] != "assistant" and _openai_name.fullmatch(message.get("name") or "") is not None
 
 
 def join_contents(contents: Sequence[Content], text_type: str = "text") -> Content:

@@ -1,13 +1,14 @@
 """Reads and replaces the form in which a stored message was sent. Pure."""
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 
 import msgspec
 
-from engram.chat_formats.anthropic_blocks import Block
+from engram.chat_formats.anthropic_blocks import Block, is_realtime_item
 from engram.chat_formats.decoding import decode
 from engram.chat_formats.parse import replace_text_with_placeholder
 from engram.chat_formats.render import Dialect, Message
+from engram.chat_formats.stored_words import read_words_again
 from engram.projections.primary.rows import MessageRow
 
 
@@ -21,7 +22,14 @@ def read_item(message: MessageRow, dialect: Dialect) -> Message:
     if dialect != "responses" or message.original is None:
         return {}
     decoded = decode(message)
-    return decoded.sent if decoded.is_item else {}
+    return decoded.sent if decoded.is_item and not is_realtime_item(decoded.sent) else {}
+
+
+def recover_words(message: MessageRow, count_tokens: Callable[[str], int]) -> MessageRow:
+    """Return a message that an earlier release stored without a text, with its words."""
+    if message.text or not (words := read_words_again(message)):
+        return message
+    return message._replace(text=words, tokens=count_tokens(words))
 
 
 def replace_original(message: MessageRow, api_message: Message) -> MessageRow:

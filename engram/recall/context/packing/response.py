@@ -109,6 +109,13 @@ class CandidateExplained(Struct, frozen=True, kw_only=True):
     shared_by: Annotated[str, Meta(description="the user of `shared` whose memory it is from")] | None = None
 
 
+class MessagesWithoutText(Struct, frozen=True, kw_only=True):
+    """Messages that were stored without words, such as a picture, or a sound without its transcript. No search finds them."""
+
+    count: Annotated[int, Meta(ge=1, description="how many there are; tool calls and their results do not count")]
+    latest: Annotated[list[MessageReference], Meta(description="up to ten of them, of the sessions that changed last")]
+
+
 class ContextExplained(Struct, frozen=True, kw_only=True):
     """How a context came about."""
 
@@ -134,6 +141,10 @@ class ContextExplained(Struct, frozen=True, kw_only=True):
         Sequence[str],
         Meta(description="the names in `shared` that have nothing for this prompt to read: perhaps misspelt"),
     ] = ()
+    without_text: Annotated[
+        MessagesWithoutText | None,
+        Meta(description="those of the conversation, and of the user's other sessions that were searched"),
+    ] = None
 
 
 def explain_candidates(

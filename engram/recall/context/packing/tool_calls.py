@@ -10,10 +10,10 @@ from typing import Any, Final
 import msgspec
 from msgspec.structs import replace
 
-from engram.chat_formats.anthropic_blocks import parse_call_arguments
+from engram.chat_formats.anthropic_blocks import list_parts, parse_call_arguments
 from engram.chat_formats.decoding import decode
 from engram.chat_formats.look_ups import list_look_ups
-from engram.chat_formats.parse import TEXT_PLACEHOLDER, is_part_with_text
+from engram.chat_formats.parse import is_part_with_text
 from engram.chat_formats.reasoning_fields import is_reasoning_item, strip_all_reasoning
 from engram.chat_formats.render import Dialect, Message, restore_sanitized
 from engram.chat_formats.thinking import THINKING_HINT, has_unbound_thinking, strip_thinking
@@ -23,7 +23,7 @@ from engram.projections.primary.speaker_role import has_user_text, speaker_role
 from engram.recall.context.layout.truncation import SHORT_OMISSION_MARK
 from engram.recall.context.packing.call_pairing import PairedMessages, pair_calls_with_results, strip_tool_results
 from engram.recall.context.packing.candidates import ContextCandidates
-from engram.recall.context.packing.originals import read_item, replace_original
+from engram.recall.context.packing.originals import read_item, recover_words, replace_original
 from engram.recall.context.packing.provider_calls import pair_provider_calls
 from engram.recall.context.packing.speaker_labels import count_label_tokens
 from engram.recall.text.call_text import order_arguments
@@ -71,6 +71,7 @@ def prepare_for_chat_api(
     """
     if _is_plain_text(candidates):
         return candidates
+    candidates = _recover_words(candidates, count_tokens)
     structure_max = max_tokens * STRUCTURE_SHARE
     paired = _pair_calls(candidates, structure_max, count_tokens, dialect, whole_ordinals)
     recent = {message.ordinal: message for message in paired.messages}
@@ -112,6 +113,14 @@ def _is_plain_text(candidates: ContextCandidates) -> bool:
     if any(each.name and each.role == "assistant" for each in candidates.recent):
         return False
     return all(message.original is None and message.text for message in candidates.conversation)
+
+
+def _recover_words(candidates: ContextCandidates, count_tokens: Callable[[str], int]) -> ContextCandidates:
+    return replace(
+        candidates,
+        recent=[recover_words(message, count_tokens) for message in candidates.recent],
+        task=[recover_words(message, count_tokens) for message in candidates.task],
+    )
 
 
 def _count_additions(message: MessageRow, candidates: ContextCandidates, count_tokens: Callable[[str], int]) -> int:
@@ -223,20 +232,18 @@ def count_look_up_tokens(message: MessageRow, count_tokens: Callable[[str], int]
 def to_api_messages(message: MessageRow, dialect: Dialect, left_out_tokens: int) -> Iterator[Message]:
     """Yield a message in the API's format; if its text was shortened, long texts within it, such as tool results, are shortened alike."""
     for api_message in decode(message).render(dialect):
-        if left_out_tokens and message.original is not None and not _has_text_placeholder(message.original):
+        if left_out_tokens and not _has_text_in_one_piece(message):
             share = message.tokens / (message.tokens + left_out_tokens)
             yield _shorten_content(api_message, share)
         else:
             yield api_message
 
 
-def _has_text_placeholder(original: str) -> bool:
-    """Return whether `original` has a placeholder for the message's text, so that it already gets the shortened one."""
-    message = msgspec.json.decode(original)
-    content = message.get("content") if isinstance(message, dict) else None
-    parts = content if isinstance(content, list) else ()
-    return content == TEXT_PLACEHOLDER or any(
-        isinstance(part, dict) and is_part_with_text(part, TEXT_PLACEHOLDER) for part in parts
+def _has_text_in_one_piece(message: MessageRow) -> bool:
+    """Return whether the form of a message is made from its text, so that it already has the shortened one."""
+    sent = decode(message).sent
+    return sent.get("content") == message.text or any(
+        is_part_with_text(part, message.text) for part in list_parts(sent)
     )
 
 
@@ -265,6 +272,7 @@ def render_calls_as_text(candidates: ContextCandidates, count_tokens: Callable[[
     """Prepare the candidates for a text context: calls and images are described in words, and messages with nothing to show are dropped."""
     if not [message for message in candidates.recent if message.original is not None or not message.text]:
         return candidates
+    candidates = _recover_words(candidates, count_tokens)
     recent = [_describe_calls_in_text(message, count_tokens) for message in candidates.recent]
     return replace(candidates, recent=[message for message in recent if message.text])
 

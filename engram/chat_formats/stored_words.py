@@ -1,0 +1,41 @@
+"""Finds the words of a stored message that its text lacks, and the messages that have none. Pure.
+
+Up to 0.8.0, the transcripts of parts and some other words were kept only in the message as it was sent. Events never change.
+"""
+
+import re
+from typing import Final
+
+from engram.chat_formats.decoding import IdentifiedMessage, decode
+from engram.chat_formats.parse import parse_message
+from engram.chat_formats.render import StoredMessage, restore_original
+from engram.errors import InvalidError
+
+_UNREAD_WORDS_HINT: Final = re.compile(
+    r'"(?:transcript|refusal|(?:input_|output_)?audio|advisor_result|program_output)"'
+)
+
+
+def may_have_unread_words(original: str | None) -> bool:
+    """Return whether an earlier release may have read another text from a message."""
+    return original is not None and _UNREAD_WORDS_HINT.search(original) is not None
+
+
+def read_words_again(message: StoredMessage) -> str:
+    """Return the text that a message would get if it were sent now."""
+    if message.original is None or not may_have_unread_words(message.original):
+        return message.text
+    sent = restore_original(message.original, message.text)
+    try:
+        return parse_message(sent).text if isinstance(sent, dict) else message.text
+    except InvalidError:  # an import may have stored any JSON
+        return message.text
+
+
+def lacks_words(message: IdentifiedMessage) -> bool:
+    """Return whether a person's message or a reply has nothing to search: no text, and it is no step of a tool."""
+    if message.text or message.role not in {"user", "assistant"}:
+        return False
+    decoded = decode(message)
+    is_step = "role" not in decoded.sent or decoded.sent.get("type") == "additional_tools"
+    return not (is_step or decoded.calls or decoded.ids.results)
