@@ -1023,8 +1023,10 @@ export interface SessionContextBody {
   /** What `last week` in the query is relative to. Default: the node's clock. */
   now?: string | null;
   /**
-   * The user's time zone by its IANA name, such as `Europe/Berlin`, or an offset such as `+05:30`. Default, and for
-   * a browser's `Etc/Unknown`: the offset of `now`, else that of the user's latest message that has one, else UTC.
+   * The user's time zone by its IANA name, such as `Europe/Berlin`, or an offset such as `+05:30`. A name also
+   * decides the order of day and month in a question, and the seasons. Default, and for a browser's `Etc/Unknown`:
+   * the offset of `now`, else that of the user's latest message that has one, else UTC, or the machine's zone on a
+   * node that a program has started.
    */
   time_zone?: string | null;
   /** Adds the weekday and date. Default: true if `now` is given. */
@@ -1112,8 +1114,10 @@ export interface PromptBody {
   /** What `last week` in the query is relative to. Default: the node's clock. */
   now?: string | null;
   /**
-   * The user's time zone by its IANA name, such as `Europe/Berlin`, or an offset such as `+05:30`. Default, and for
-   * a browser's `Etc/Unknown`: the offset of `now`, else that of the user's latest message that has one, else UTC.
+   * The user's time zone by its IANA name, such as `Europe/Berlin`, or an offset such as `+05:30`. A name also
+   * decides the order of day and month in a question, and the seasons. Default, and for a browser's `Etc/Unknown`:
+   * the offset of `now`, else that of the user's latest message that has one, else UTC, or the machine's zone on a
+   * node that a program has started.
    */
   time_zone?: string | null;
   /** Adds the weekday and date. Default: true if `now` is given. */
@@ -1190,8 +1194,10 @@ export interface ContextBody {
   /** What `last week` in the query is relative to. Default: the node's clock. */
   now?: string | null;
   /**
-   * The user's time zone by its IANA name, such as `Europe/Berlin`, or an offset such as `+05:30`. Default, and for
-   * a browser's `Etc/Unknown`: the offset of `now`, else that of the user's latest message that has one, else UTC.
+   * The user's time zone by its IANA name, such as `Europe/Berlin`, or an offset such as `+05:30`. A name also
+   * decides the order of day and month in a question, and the seasons. Default, and for a browser's `Etc/Unknown`:
+   * the offset of `now`, else that of the user's latest message that has one, else UTC, or the machine's zone on a
+   * node that a program has started.
    */
   time_zone?: string | null;
   /** Adds the weekday and date. Default: true if `now` is given. */

@@ -1067,8 +1067,10 @@ class SessionContextBody(Result, frozen=True, kw_only=True, omit_defaults=True):
     now: str | None = None
     """What `last week` in the query is relative to. Default: the node's clock."""
     time_zone: str | None = None
-    """The user's time zone by its IANA name, such as `Europe/Berlin`, or an offset such as `+05:30`. Default, and for a
-    browser's `Etc/Unknown`: the offset of `now`, else that of the user's latest message that has one, else UTC."""
+    """The user's time zone by its IANA name, such as `Europe/Berlin`, or an offset such as `+05:30`. A name also
+    decides the order of day and month in a question, and the seasons. Default, and for a browser's `Etc/Unknown`: the
+    offset of `now`, else that of the user's latest message that has one, else UTC, or the machine's zone on a node that
+    a program has started."""
     today: bool | None = None
     """Adds the weekday and date. Default: true if `now` is given."""
     explain: bool | None = None
@@ -1134,8 +1136,10 @@ class PromptBody(Result, frozen=True, kw_only=True, omit_defaults=True):
     now: str | None = None
     """What `last week` in the query is relative to. Default: the node's clock."""
     time_zone: str | None = None
-    """The user's time zone by its IANA name, such as `Europe/Berlin`, or an offset such as `+05:30`. Default, and for a
-    browser's `Etc/Unknown`: the offset of `now`, else that of the user's latest message that has one, else UTC."""
+    """The user's time zone by its IANA name, such as `Europe/Berlin`, or an offset such as `+05:30`. A name also
+    decides the order of day and month in a question, and the seasons. Default, and for a browser's `Etc/Unknown`: the
+    offset of `now`, else that of the user's latest message that has one, else UTC, or the machine's zone on a node that
+    a program has started."""
     today: bool | None = None
     """Adds the weekday and date. Default: true if `now` is given."""
     explain: bool | None = None
@@ -1193,8 +1197,10 @@ class ContextBody(Result, frozen=True, kw_only=True, omit_defaults=True):
     now: str | None = None
     """What `last week` in the query is relative to. Default: the node's clock."""
     time_zone: str | None = None
-    """The user's time zone by its IANA name, such as `Europe/Berlin`, or an offset such as `+05:30`. Default, and for a
-    browser's `Etc/Unknown`: the offset of `now`, else that of the user's latest message that has one, else UTC."""
+    """The user's time zone by its IANA name, such as `Europe/Berlin`, or an offset such as `+05:30`. A name also
+    decides the order of day and month in a question, and the seasons. Default, and for a browser's `Etc/Unknown`: the
+    offset of `now`, else that of the user's latest message that has one, else UTC, or the machine's zone on a node that
+    a program has started."""
     today: bool | None = None
     """Adds the weekday and date. Default: true if `now` is given."""
     explain: bool | None = None

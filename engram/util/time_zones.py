@@ -7,8 +7,11 @@ from functools import cache
 from typing import Final
 from zoneinfo import ZoneInfo, available_timezones
 
+import tzlocal
+
 from engram.errors import InvalidError
 from engram.util.clock import DAY_MS, EPOCH
+from engram.util.regions import Region, load_region
 
 MINUTE_MS: Final = 60_000
 
@@ -23,6 +26,9 @@ _MILLISECOND: Final = timedelta(milliseconds=1)
 _FIRST_MS: Final = (datetime(1, 1, 3, tzinfo=UTC) - EPOCH) // _MILLISECOND
 _LAST_MS: Final = (datetime(9999, 12, 29, tzinfo=UTC) - EPOCH) // _MILLISECOND
 """Beyond these, `datetime` may not hold the local time."""
+
+_regions: Final[dict[str, Region]] = {}
+"""By the names of the loaded zones: a question is parsed where no file may be read."""
 
 
 @dataclass(frozen=True)
@@ -67,7 +73,23 @@ def load_time_zone(name: str) -> tzinfo | None:
         raise InvalidError(
             f"time_zone is {name[:64]!r}; it takes an IANA name such as 'Europe/Berlin', or an offset such as '+05:30'"
         )
+    _regions[name] = load_region(name)
     return ZoneInfo(name)
+
+
+def get_region(time_zone: tzinfo) -> Region:
+    """Return the habits of a zone that `load_time_zone` has returned. An offset says nothing of them."""
+    zone = time_zone.zone if isinstance(time_zone, OverridingZone) else time_zone
+    return _regions.get(zone.key, Region()) if isinstance(zone, ZoneInfo) else Region()
+
+
+def read_machine_zone_name() -> str | None:
+    """Return the IANA name of this machine's zone; None if its settings name none, or contradict each other. Reads files."""
+    try:
+        name = tzlocal.get_localzone_name()
+    except LookupError, ValueError:
+        return None
+    return name if name in _list_names() else None
 
 
 @cache

@@ -262,3 +262,21 @@ async def test_a_temporary_folder_is_deleted_after_its_program_was_killed(tmp_pa
         program.kill()
 
     await wait_until(is_deleted, "the folder is deleted", within_s=60)
+
+
+@pytest.mark.parametrize(
+    ("timestamp", "today"),
+    [(None, "Tuesday"), ("2026-12-16T07:00:00+00:00", "Tuesday"), ("2026-12-16T16:00:00+09:00", "Wednesday")],
+    ids=["no offset", "a server's offset", "a traveller's offset"],
+)
+def test_the_day_is_that_of_the_machine_unless_a_message_has_another_offset(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, timestamp: str | None, today: str
+) -> None:
+    monkeypatch.setenv("TZ", "America/Los_Angeles")
+    with Engram.local(tmp_path) as engram:
+        chat = engram.user("ann").session("s")
+        chat.add_all([{"role": "user", "content": "Which day is it?", "timestamp": timestamp}])
+
+        prompt = chat.prompt(now="2026-12-16T07:15:00Z")
+
+    assert f"- {today}, 2026-12-1" in str(prompt["messages"])

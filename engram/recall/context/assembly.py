@@ -86,7 +86,7 @@ def _name_period(
         return None
     days = describe_days(inputs.question.period, inputs.now_ms, inputs.sources.time_zone)
     keys = [key for key in selection.period if key not in unshowable]
-    return NamedPeriod(days, keys, is_shared=bool(inputs.sources.shared))
+    return NamedPeriod(days if inputs.question.is_period_certain else None, keys, is_shared=bool(inputs.sources.shared))
 
 
 def _find_unshowable(selected: Sequence[SearchHit], admitted: Sequence[SearchHit]) -> set[MessageKey]:

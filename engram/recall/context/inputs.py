@@ -37,7 +37,7 @@ from engram.recall.context.request import ContextOwner, ContextRequest, Scope
 from engram.recall.context.selection.query import TURNS_MAX, ContextQuery
 from engram.recall.context.short_term import ConversationReads, ShortTermReads
 from engram.recall.text.small_talk import is_pleasantry, is_small_talk, resembles_small_talk
-from engram.recall.text.times.offsets import infer_utc_offset_min, weigh_requested_zone
+from engram.recall.text.times.offsets import choose_unrequested_zone, infer_utc_offset_min, weigh_requested_zone
 from engram.session_ids import home_session_id, is_client_session, is_home_session
 from engram.util.time_zones import make_fixed_zone
 
@@ -234,6 +234,8 @@ class SourceLoader(NamedTuple):
     tenant: str
     reach: SessionRestriction
     short_term_count: int
+    machine_zone: tzinfo | None = None
+    """Where an app has started the node, that of their machine."""
 
     async def load(self, request: ContextRequest) -> ContextSources:
         """Return the sources of a context, without shared memories.
@@ -276,7 +278,9 @@ class SourceLoader(NamedTuple):
             stamp = await self._read_latest_stamp(session.user_id)
         if requested is not None:
             return weigh_requested_zone(requested, stamp)
-        return make_fixed_zone(infer_utc_offset_min(latest) if stamp is None else stamp.offset_min)
+        if stamp is not None:
+            return choose_unrequested_zone(self.machine_zone, stamp)
+        return self.machine_zone or make_fixed_zone(infer_utc_offset_min(latest))
 
     async def infer_owner_time_zone(
         self, user_id: str | None, sessions: Sequence[SessionRow], requested: tzinfo | None = None
@@ -286,7 +290,9 @@ class SourceLoader(NamedTuple):
         if requested is not None:
             return weigh_requested_zone(requested, stamp)
         if stamp is not None:
-            return make_fixed_zone(stamp.offset_min)
+            return choose_unrequested_zone(self.machine_zone, stamp)
+        if self.machine_zone is not None:
+            return self.machine_zone
         conversations = (row for row in sessions if is_client_session(row.session_id))
         latest = max(conversations, key=attrgetter("updated_index"), default=None)
         if latest is None:

@@ -11,12 +11,14 @@ from engram.recall.hits.search_types import Passage
 from engram.recall.text.terms import MONTHS
 from engram.recall.text.times.parsing import QUERY_CHARS_MAX, TimeSpan, parse_times
 from engram.util.clock import DAY_MS
+from engram.util.regions import Region
 
 _YEAR: Final = r"(?P<year>(?:19|20)\d\d)"
+_DAY_FIRST: Final = re.compile(rf"(?<!\d)(?P<day>\d\d?)(?P<mark>[-_./])(?P<month>0?[1-9]|1[0-2])(?P=mark){_YEAR}(?!\d)")
 _DAYS: Final = (
     re.compile(rf"(?<!\d){_YEAR}(?P<mark>[-_./ ])(?P<month>\d\d?)(?P=mark)(?P<day>\d\d?)(?!\d)"),
     re.compile(rf"(?<!\d){_YEAR}(?P<month>0[1-9]|1[0-2])(?P<day>[0-3]\d)(?!\d)"),
-    re.compile(rf"(?<!\d)(?P<day>\d\d?)(?P<mark>[-_./])(?P<month>0?[1-9]|1[0-2])(?P=mark){_YEAR}(?!\d)"),
+    _DAY_FIRST,
     re.compile(rf"(?<!\d)(?P<month>\d\d?)(?P<mark>[-_./])(?P<day>\d\d)(?P=mark){_YEAR}(?!\d)"),
 )
 """If both can be the month, the day is first. A question that is written like the name finds its file either way."""
@@ -34,9 +36,11 @@ def date_passages(passages: Sequence[Passage]) -> Iterator[tuple[range, TimeSpan
         yield from ((numbers, span) for span in [*filter(_is_day, spans)] or spans)  # a folder may name the month
 
 
-def find_asked_spans(question: str, local_now_ms: int) -> Sequence[TimeSpan]:
-    """Return the times that a question names, in any form that a file's name may have."""
-    return parse_times(_spell_dates(question[:QUERY_CHARS_MAX]), local_now_ms, is_loose=True).spans
+def find_asked_spans(question: str, local_now_ms: int, region: Region) -> Sequence[TimeSpan]:
+    """Return the times that a question names, in any form that a file's name may have, and as its writer means its dates."""
+    texts = [question[:QUERY_CHARS_MAX]] if _DAY_FIRST.search(question) else []
+    texts.append(_spell_dates(question[:QUERY_CHARS_MAX]))
+    return [span for text in texts for span in parse_times(text, local_now_ms, region=region, is_loose=True).spans]
 
 
 def names_date(question: str) -> bool:

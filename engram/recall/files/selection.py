@@ -51,6 +51,7 @@ from engram.recall.ranking.rank import (
 from engram.recall.ranking.scope_rows import build_scope_frame
 from engram.recall.text.times.parsing import TimeSpan
 from engram.recall.text.word_rarity import informativeness
+from engram.util.regions import Region
 
 CANDIDATES: Final = 40
 
@@ -132,6 +133,7 @@ class PassageQuery(NamedTuple):
     """As in a search request."""
     explain: bool = False
     local_now_ms: int = 0
+    region: Region = Region()
     is_about_period: bool = False
     """Whether it asks about little else than a time."""
     earlier_requests: Sequence[str] = ()
@@ -314,7 +316,7 @@ def _find_meant_passages(
         entries = _list_files(scope, starts, query.shared_users)
         files, words = find_referenced_files(entries, request, query.now_ms, query.topic_index)
         named, rest = [file.positions for file in files], words if files else rest
-    asked = find_asked_spans(request, query.local_now_ms or query.now_ms)
+    asked = find_asked_spans(request, query.local_now_ms or query.now_ms, query.region)
     dated = [
         (span, start + positions.start + numbers.start, len(numbers))
         for block, start in zip(blocks if asked else (), starts, strict=False)

@@ -72,6 +72,7 @@ class AsOfReader:
         model: str,
         short_term_count: int,
         mask_codes: bool = False,
+        machine_zone: str | None = None,
         short_term: ShortTermMemory = NO_REDIS,
         clock: Clock | None = None,
     ) -> None:
@@ -86,6 +87,7 @@ class AsOfReader:
             short_term_count=short_term_count,
             short_term=short_term,
             mask_codes=mask_codes,
+            machine_zone=machine_zone,
         )
 
     def set_query_models(self, models: Collection[str]) -> None:

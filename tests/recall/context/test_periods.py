@@ -4,6 +4,7 @@ import re
 
 import pytest
 
+from engram.recall.context.layout.period_notice import DOUBT_NOTICE
 from engram.recall.context.layout.render import GUESSES_NOTICE
 from tests.recall.context.users import TRIPS
 
@@ -56,6 +57,22 @@ def test_only_a_question_for_nothing_but_a_time_loses_the_guesses(user):
     assert ALLERGY not in user.ask("What did I do last week?")["text"]
     assert ALLERGY in user.ask("Order me the same snack as last week.")["text"]
     assert GUESSES_NOTICE in user.context("What did I do last week?", recall="full")["context"]
+
+
+@pytest.mark.parametrize("question", ["What did I do last week, apart from Easter?", "What did I do on 03/11?"])
+def test_a_doubtful_period_only_adds_messages_and_is_not_named(user, question):
+    text = user.ask(question)["text"]
+
+    assert [each for each in (LAST_WEEK["03-11"], ALLERGY, DOUBT_NOTICE) if each not in text] == []
+    assert "were searched" not in text
+    assert "All messages" not in text
+
+
+def test_the_block_names_a_period_without_its_excepted_day(user):
+    text = user.ask("What did I do last week except on Wednesday?")["text"]
+
+    assert [day for day in ("03-09", "03-13", "03-15") if LAST_WEEK[day] not in text] == []
+    assert "from 2026-03-09 to 2026-03-10 and from 2026-03-12 to 2026-03-15. All messages" in text
 
 
 def test_a_period_without_messages_is_named_and_costs_no_guess(user):

@@ -46,6 +46,8 @@ def test_the_sentence_with_the_time_decides_whether_a_period_is_asked_for() -> N
         "What did I do between the move and last Monday?",
         "Yesterday.",
         "groceries so far this month",
+        "my notes from last week",
+        "I had an idea last week, find it",
         "Fasse diese Woche zusammen.",
     ],
 )

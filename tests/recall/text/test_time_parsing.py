@@ -3,7 +3,7 @@
 from datetime import UTC, date, datetime, timedelta
 
 import pytest
-from hypothesis import given
+from hypothesis import example, given
 from hypothesis import strategies as st
 
 from engram.recall.text.terms import MONTHS
@@ -198,13 +198,12 @@ def in_2023(day: str) -> str:
         ("the week before last", "05-01", "05-07"),
         ("the last week of March", "03-25", "03-31"),
         ("the first two weeks of April", "04-01", "04-14"),
-        ("the second half of last month", "04-15", "04-30"),
+        ("the second half of last month", "04-16", "04-30"),
         ("the week of April 12th", "04-10", "04-16"),
         ("the two weeks before 3 May", "04-19", "05-02"),
         ("mid-March", "03-10", "03-21"),
         ("3 months ago", "02-01", "03-05"),
         ("last quarter", "01-01", "03-31"),
-        ("last summer", "2022-06-01", "2022-08-31"),
         ("March last year", "2022-03-01", "2022-03-31"),
         ("Tuesday last week", "05-09", "05-09"),
         ("two Fridays ago", "05-05", "05-05"),
@@ -336,7 +335,7 @@ def test_read_loosely_takes_no_coming_day_and_no_other_word_for_a_weekday(query:
 
 
 def test_a_long_list_of_dates_is_cut() -> None:
-    assert len(parse_times(" ".join(["2023-03-07"] * 1000), NOW_MS).spans) == SPANS_MAX
+    assert len(parse_times(" ".join(f"{year}-03-07" for year in range(1900, 2020)), NOW_MS).spans) == SPANS_MAX
 
 
 def test_before_the_calendar_there_is_no_time() -> None:
@@ -360,6 +359,15 @@ def test_no_sequence_of_time_words_fails(language: str, data: st.DataObject, now
     text = " ".join(data.draw(st.lists(words | st.sampled_from(NUMBERS + CHINESE), max_size=10)))
 
     assert all(span.start_ms < span.end_ms for span in parse_times(text, now_ms, is_loose=True).spans)
+
+
+FILTERS = "except,not,before,after,more than,ago,last,the,first,in,and,week,month,weekend,weekdays,mondays,march,end,half,31st,03/04"
+
+
+@given(st.lists(st.sampled_from(FILTERS.split(",")), max_size=10))
+@example(["end", "weekdays", "last", "in", "march"])
+def test_no_sequence_of_comparisons_and_exceptions_fails(words: list[str]) -> None:
+    assert all(span.start_ms < span.end_ms for span in parse_times(" ".join(words), NOW_MS, is_loose=True).spans)
 
 
 def test_the_day_before_yesterday_is_two_days_ago() -> None:

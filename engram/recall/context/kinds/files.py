@@ -35,7 +35,7 @@ from engram.recall.files.index import FileDetails
 from engram.recall.files.relevance import GUESSES_TOKENS_MAX
 from engram.recall.files.selection import ChosenPassage, PassageQuery, PassageSelection
 from engram.recall.hits.search_types import Passage
-from engram.util.time_zones import to_local_ms
+from engram.util.time_zones import get_region, to_local_ms
 
 FILES_TOKENS_MAX: Final = 2_000
 """What files get in all, unless the question names one."""
@@ -134,6 +134,7 @@ async def _select_passages(
         recall_horizon=inputs.recall_horizon,
         explain=request.explain,
         local_now_ms=to_local_ms(inputs.now_ms, inputs.sources.time_zone),
+        region=get_region(inputs.sources.time_zone),
         is_about_period=question.is_only_about_period,
         earlier_requests=_list_earlier_requests(inputs),
         shared_users=inputs.sources.shared.keys(),

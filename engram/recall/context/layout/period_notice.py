@@ -2,24 +2,28 @@
 
 from collections.abc import Callable, Sequence
 from datetime import date, tzinfo
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from engram.projections.primary.rows import MessageKey
 from engram.recall.context.layout.render import format_date
 from engram.recall.text.times.parsing import TimeSpan
 
+DOUBT_NOTICE: Final = "Messages of the time in the request may be missing, so a list or total may be incomplete."
+
 
 class NamedPeriod(NamedTuple):
     """The days that messages were selected by."""
 
-    days: str
-    """As `describe_days` returns them."""
+    days: str | None
+    """As `describe_days` returns them; None if the request may mean others."""
     keys: Sequence[MessageKey]
     """The messages of the user, or of the people in shared memories, that are of those days and may be shown."""
     is_shared: bool = False
 
     def list_notices(self, is_shown: Callable[[MessageKey], bool]) -> list[str]:
         """Return one notice with the days, and one that says whether the prompt has all their messages."""
+        if self.days is None:
+            return [DOUBT_NOTICE]
         messages = "shared messages" if self.is_shared else "messages of the user"
         if not self.keys:
             outcome = f"No {messages} were found there."

@@ -63,6 +63,11 @@ EARLY_MESSAGES: Final = 12
 _SENTENCE_END: Final = re.compile(r"(?<=[^\W\d]{4}[.!?]) |(?<=\?) |(?<=[。\uff01\uff1f])")
 """Not after a number or a short form, which may be a part of a date: "7. Mai", "Sep. 3"."""
 
+_SEARCH_PHRASE: Final = re.compile(
+    r"(?i)(?:what|where|who|which|how|i (?:want|need)|(?:my|our) (?:\w++ ){1,2}(?:from|of|for))\b"
+)
+"""The beginning of what somebody looks for, without a question: "what I ate on Monday", "my notes from May"."""
+
 
 class ContextQuery(NamedTuple):
     """The search query of a context, and what kind of question it is."""
@@ -78,6 +83,8 @@ class ContextQuery(NamedTuple):
     """Whether it is a short answer with the turns before it."""
     period: Sequence[TimeSpan] = ()
     """The times that it names, as far as they have begun."""
+    is_period_certain: bool = False
+    """Whether those are surely the times that it means. Otherwise they only add messages."""
     is_mostly_about_period: bool = False
     """Whether its other words have hardly a subject: "Summarize last week"."""
     is_only_about_period: bool = False
@@ -119,6 +126,7 @@ class _QueriedPeriod(NamedTuple):
     is_bare: bool = False
     is_whole_question: bool = False
     looks_ahead: bool = False
+    is_certain: bool = False
 
 
 def build_context_query(
@@ -164,6 +172,7 @@ def build_context_query(
         is_personal=is_keywords or is_about_writer or any(map(_is_about_user, turns)),
         includes_previous_turns=bool(turns),
         period=period.spans,
+        is_period_certain=period.is_certain,
         is_mostly_about_period=period.is_bare,
         is_only_about_period=period.is_whole_question,
         looks_ahead=period.looks_ahead,
@@ -254,14 +263,19 @@ def _find_queried_period(text: str, now_ms: int, time_zone: tzinfo, *, is_query:
     is_asked = has_question_clause(text) or (not specificity_score and (is_query or query_cues.is_question(text)))
     is_past = parsed.is_certain and not parsed.may_be_coming
     return _QueriedPeriod(
-        spans, is_bare, is_bare and is_asked and is_past, looks_ahead=is_bare and parsed.may_be_coming
+        spans,
+        is_bare,
+        is_bare and is_asked and is_past,
+        looks_ahead=is_bare and parsed.may_be_coming,
+        is_certain=parsed.is_certain,
     )
 
 
 def _is_report(text: str, parsed: ParsedTimes) -> bool:
     """Return whether a text plainly asks for nothing: "I ran yesterday", "Ran 5 km today"."""
     sentences = _SENTENCE_END.split(text)
-    if any(asks_for_something(each) or has_question_clause(each) for each in sentences):
+    clauses = [*sentences, text.rpartition(", ")[2]]
+    if _SEARCH_PHRASE.match(text) or any(asks_for_something(each) or has_question_clause(each) for each in clauses):
         return False
     return (parsed.may_be_coming and bool(parsed.days)) or (
         has_first_person(split_words(parsed.rest)[:1]) and not is_foreign(text)

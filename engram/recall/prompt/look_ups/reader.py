@@ -38,7 +38,7 @@ from engram.recall.prompt.look_ups.passage_lines import (
 from engram.recall.prompt.look_ups.search_result import Findings, write_search
 from engram.recall.prompt.look_ups.selection import SearchSelector, select_around
 from engram.recall.ranking.candidates import RowSelector, Selection
-from engram.util.time_zones import to_local_ms
+from engram.util.time_zones import get_region, to_local_ms
 
 SEARCH_TOKENS: Final = 1_200
 LIST_TOKENS: Final = 1_600
@@ -167,6 +167,7 @@ class _LookUpReader(NamedTuple):
             is_broad=True,
             recall_horizon=self._recall_horizon,
             local_now_ms=to_local_ms(inputs.now_ms, inputs.sources.time_zone),
+            region=get_region(inputs.sources.time_zone),
             days=find_days(look_up),
         )
         return list_ranked(await searcher.select_passages(sessions, query), look_up, has_guesses=self._has_guesses)

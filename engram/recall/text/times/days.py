@@ -1,6 +1,7 @@
 """Ranges of days, and the arithmetic of weeks, months and years. A week begins on Monday. Pure."""
 
 from calendar import SATURDAY, monthrange
+from collections.abc import Iterable, Iterator
 from datetime import date, timedelta
 from typing import Final, NamedTuple
 
@@ -18,6 +19,13 @@ class DayRange(NamedTuple):
     def day_count(self) -> int:
         """How many days it has."""
         return (self.last - self.first).days + 1
+
+
+def expand_year(year: int) -> int:
+    """Return a year with its century. Like POSIX, it takes 69 to 99 for the last one."""
+    if year >= 100:  # noqa: PLR2004 - more than two digits
+        return year
+    return year + (1900 if year >= 69 else 2000)  # noqa: PLR2004
 
 
 def shift(day: date, count: int, unit: str) -> date:
@@ -44,3 +52,30 @@ def take_part(whole: DayRange, number: int, count: int) -> DayRange:
     start = max(whole.day_count * number // count - 1, 0)
     end = min(-(-whole.day_count * (number + 1) // count), whole.day_count)
     return DayRange(whole.first + start * DAY, whole.first + (end - 1) * DAY)
+
+
+def take_half(whole: DayRange, number: int) -> DayRange:
+    """Return the first half for 0, and else the second. A year is cut between its months."""
+    is_year = whole == enclose(whole.first, "year")
+    middle = shift(whole.first, 6, "month") if is_year else whole.first + whole.day_count // 2 * DAY
+    return DayRange(middle, whole.last) if number else DayRange(whole.first, middle - DAY)
+
+
+def intersect(days: DayRange, other: DayRange) -> DayRange | None:
+    """Return the days that both have, if any."""
+    first, last = max(days.first, other.first), min(days.last, other.last)
+    return DayRange(first, last) if first <= last else None
+
+
+def subtract(whole: DayRange, gaps: Iterable[DayRange]) -> Iterator[DayRange]:
+    """Yield the runs of days that are in none of the gaps."""
+    first = whole.first
+    for gap in sorted(gaps):
+        if gap.last < first or gap.first > whole.last:
+            continue
+        if first < gap.first:
+            yield DayRange(first, gap.first - DAY)
+        if gap.last >= whole.last:
+            return
+        first = gap.last + DAY
+    yield DayRange(first, whole.last)

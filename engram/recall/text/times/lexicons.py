@@ -3,6 +3,9 @@
 A lexicon maps a meaning to its words and phrases, separated by commas. Case and accents do not count. Beside plain
 English, the meanings are: `#3` for a number in words, `3th` for an ordinal, `of` also for the "from" that may begin a
 range, `past` for "the last", `.` for a word that begins a clause, and `x` for a phrase that only looks like a time.
+`more` and `less` compare a number ("more than" two weeks ago), and `older` and `newer` also a time. `except` takes days
+out, and `not` does so only beside another period: "Did I go outside yesterday?" has none.
+`than` is for a word that changes the time beside it in a way that the grammar does not read.
 """
 
 # ruff: noqa: RUF001 - letters of other scripts
@@ -22,6 +25,11 @@ def _name(meanings: tuple[str, ...], words: str) -> Lexicon:
     return dict(zip(meanings, (each.replace("/", ",") for each in words.split()), strict=True))
 
 
+def _name_plurals(words: str) -> Lexicon:
+    """Return the weekdays in the plural: "Mondays" means the same as "every Monday"."""
+    return _name(tuple(f"next {day}" for day in WEEKDAYS), words)
+
+
 def _count(cardinals: str, ordinals: str) -> Lexicon:
     """Both lists begin at one."""
     return {
@@ -36,6 +44,9 @@ def _count_in_english(ones: str, teens: str, tens: str) -> str:
     twenty, thirty = tens.split()
     return " ".join([ones, teens, twenty, *twenties, thirty, f"thirty-{ones.split(maxsplit=1)[0]}"])
 
+
+_OMITTING_VERBS: Final = ("skip", "ignore", "omit", "exclude", "leave out")
+"""As orders they take days out, but not in "Did I skip Tuesday?"."""
 
 ENGLISH: Final[Lexicon] = {
     **_name(
@@ -59,6 +70,7 @@ ENGLISH: Final[Lexicon] = {
     ),
     **{f"{word} {day}": f"{word} {day[:3]}" for word in ("last", "since", "to", "and") for day in WEEKDAYS[5:]},
     **{f"{day} ago": f"{day}s ago" for day in WEEKDAYS},
+    **_name_plurals("mondays tuesdays wednesdays thursdays fridays saturdays sundays"),
     "#1": "one, a, an",
     "#2": "two, couple, couple of, a couple, a couple of",
     "#40": "forty", "#60": "sixty", "#90": "ninety",
@@ -86,24 +98,39 @@ ENGLISH: Final[Lexicon] = {
     "past": "past, recent, this past, this last, this previous",
     "next": "next, coming, upcoming, every, each, tomorrow",
     "ago": "ago, back",
-    "early": "early, beginning, start", "mid": "mid, middle", "late": "late, end",
+    "early": "beginning, start", "early part": "early", "mid": "mid, middle", "late": "end", "late part": "late",
     "the": "the",
     "in": "in, during, within, back in, at",
     "on": "on",
-    "for": "for, by", "about": "about, over, around, throughout, across",
+    "for": "for, by", "about": "about, around, throughout, across", "over": "over",
     "of": "of, from",
-    "since": "since, starting, starting from, beginning on, beginning in, beginning with, commencing",
-    "after": "after, following, later than",
-    "before": "before, prior to, earlier than, leading up to",
-    "until": "until, till, til, up to, up until, no later than, up to and including",
+    "since": "since, starting, starting from, beginning on, beginning in, beginning with, commencing, "
+    "no earlier than, on or after",
+    "after": "after, following, later than, beyond, subsequent to",
+    "before": "before, prior to, earlier than, sooner than, leading up to, ahead of, preceding, previous to, predating",
+    "until": "until, till, til, up to, up until, no later than, on or before, up to and including",
+    "more": "more than, longer than, at least, no less than, upwards of",
+    "less": "less than, fewer than, under, at most, no more than, no longer than",
+    "older": "older than, longer ago than, further back than, farther back than",
+    "newer": "newer than, more recent than, more recently than, younger than, no older than, no further back than",
+    "except": "except, excepting, excepted, exception of, other than, apart from, aside from, besides, excluding, excluded, excl, "
+    "outside of, barring, save for, ignoring, omitting, leaving out, leaving aside, not counting, not including, not counted, "
+    "not included, without counting, don't count, don't include, anything but, everything but, all but, any time but, anytime but, "
+    "day but, days but",
+    "not": "not, isn't, wasn't, weren't, instead of, rather than, outside, minus, without, w/o, skipping, " + ", ".join(_OMITTING_VERBS),
+    "than": "than, unlike, versus, vs, sans, near, close to, next to, toward, towards, short of, shy of, far from, away from, "
+    "side of, eve of, rest of, remainder of, "
+    + ", ".join(f"{person} {verb}" for person in ("i", "we", "you") for verb in _OMITTING_VERBS),
+    "workdays": "weekdays, workdays, working days",
     "to": "to, through, thru, through to",
     "between": "between",
     "and": "and, or",
-    "onwards": "onwards, onward, forward, and later, or later, and after, or after",
-    "backwards": "and earlier, or earlier, and before, or before",
+    "onwards": "onwards, onward, forward, and later, or later, or less, or newer",
+    "backwards": "and earlier, or earlier, or more, or longer, or older",
     "in may": "in may, back in may", "since may": "since may", "of may": "of may, from may", "until may": "until may",
     ".": "what, how, who, where, when, which, why, i, we, you, did, was, were, please, pls, again",
-    "x": "1/2, 1/3, 2/3, 1/4, 3/4 of, 3/4 cup, 24/7, i may, you may, we may, it may, that may, may i, may be, may have, may not",
+    "x": "1/2, 1/3, 2/3, 1/4, 3/4 of, 3/4 cup, 24/7, i may, you may, we may, it may, that may, may i, may be, may have, may not, "
+    "get up to, got up to, getting up to, been up to, i up to, we up to, you up to",
 }  # fmt: skip
 
 GERMAN: Final[Lexicon] = {
@@ -112,6 +139,7 @@ GERMAN: Final[Lexicon] = {
         "januar/jänner februar märz/maerz april mai juni juli august september oktober/okt november dezember/dez",
     ),
     **_name(tuple(WEEKDAYS), "montag dienstag mittwoch donnerstag freitag samstag/sonnabend sonntag"),
+    **_name_plurals("montags dienstags/dienstage mittwochs donnerstags/donnerstage freitags/freitage samstags/samstage sonntags/sonntage"),
     **_name(SEASONS, "frühling/frühjahr sommer herbst winter"),
     **_count(
         "ein/eine/einem/einer/einen zwei/beiden drei vier fünf sechs sieben acht neun zehn elf zwölf dreizehn vierzehn",
@@ -119,7 +147,7 @@ GERMAN: Final[Lexicon] = {
     ),
     "few": "paar, ein paar, einigen, wenigen",
     "hour": "stunden",
-    "day": "tag", "days": "tage, tagen", "week": "woche, kw, kalenderwoche", "weeks": "wochen", "weekend": "wochenende",
+    "day": "tag", "days": "tage, tagen", "week": "woche, kw, kalenderwoche", "weeks": "wochen", "weekend": "wochenende, wochenenden",
     "month": "monat, monats", "months": "monate, monaten", "quarter": "quartal, quartals",
     "half": "hälfte, halbjahr", "year": "jahr, jahres", "years": "jahre, jahren",
     "early this year": "jahresanfang, jahresbeginn", "early this month": "monatsanfang",
@@ -132,15 +160,23 @@ GERMAN: Final[Lexicon] = {
     "next": "nächste, nächster, nächsten, nächstes, kommende, kommenden, jeden, jede",
     "early": "anfang, beginn", "mid": "mitte", "late": "ende",
     "the": "der, die, das, dem, den",
-    "in": "in, im, während", "on": "am", "for": "für", "about": "über",
+    "in": "in, im, während", "on": "am", "for": "für", "over": "über",
     "of": "von, vom, des, aus",
-    "since": "seit, ab", "after": "nach", "before": "vor", "until": "bis, bis zum, bis zur, bis einschließlich",
+    "since": "seit, ab, frühestens", "after": "nach, später als", "before": "vor, früher als",
+    "until": "bis, bis zum, bis zur, bis einschließlich, spätestens",
+    "ago": "her, zurück",
+    "more": "mehr als, länger als, mindestens", "less": "weniger als, höchstens, maximal",
+    "older": "älter als", "newer": "neuer als, jünger als",
+    "except": "außer, ausser, ausgenommen, abgesehen von, abgesehen vom, ausnahme von, ausnahme des, ausnahme der, außerhalb, "
+    "ohne, exklusive, bis auf",
+    "not": "nicht, statt, anstatt",
     "between": "zwischen", "and": "und, oder",
 }  # fmt: skip
 
 FRENCH: Final[Lexicon] = {
     **_name(tuple(MONTHS), "janvier février mars avril mai juin juillet août septembre octobre novembre décembre"),
     **_name(tuple(WEEKDAYS), "lundi mardi mercredi jeudi vendredi samedi dimanche"),
+    **_name_plurals("lundis mardis mercredis jeudis vendredis samedis dimanches"),
     **_name(SEASONS, "printemps été automne hiver"),
     **_count(
         "un/une deux trois quatre cinq six sept huit neuf dix onze douze treize quatorze quinze",
@@ -148,7 +184,7 @@ FRENCH: Final[Lexicon] = {
     ),
     "few": "quelques",
     "hour": "heures",
-    "day": "jour", "days": "jours", "week": "semaine", "weeks": "semaines", "weekend": "week-end, weekend",
+    "day": "jour", "days": "jours", "week": "semaine", "weeks": "semaines", "weekend": "week-end, weekend, week-ends, weekends",
     "month": "mois", "quarter": "trimestre", "half": "moitié, semestre, quinzaine",
     "year": "an, année", "years": "ans, années",
     "today": "aujourd'hui, ce matin", "yesterday": "hier", "#2 days ago": "avant-hier", "now": "maintenant, présent",
@@ -162,7 +198,13 @@ FRENCH: Final[Lexicon] = {
     "for": "pour", "about": "sur",
     "of": "de, d, des", "of the": "du",
     "since": "depuis, à partir de, à partir du, à partir d, à compter du",
-    "after": "après", "before": "avant", "until": "jusqu, jusqu'à, jusqu'au", "to": "à", "to the": "au",
+    "after": "après, plus tard que, au-delà de, au-delà du", "before": "avant, plus tôt que",
+    "until": "jusqu, jusqu'à, jusqu'au, au plus tard", "to": "à", "to the": "au",
+    "more": "plus de, plus d, au moins", "less": "moins de, moins d",
+    "older": "plus ancien que, plus anciens que, plus vieux que", "newer": "plus récent que, plus récents que, plus récemment que",
+    "except": "sauf, hormis, excepté, à part, hors, en dehors, exception de, exception du, exception des, sans, sans compter, "
+    "exclu, exclus, en excluant",
+    "not": "pas, au lieu de, plutôt que",
     "between": "entre", "and": "et, ou",
 }  # fmt: skip
 
@@ -172,6 +214,7 @@ SPANISH: Final[Lexicon] = {
         "enero febrero marzo abril mayo junio julio agosto septiembre/setiembre octubre noviembre diciembre",
     ),
     **_name(tuple(WEEKDAYS), "lunes martes miércoles jueves viernes sábado domingo"),
+    "next saturday": "sábados", "next sunday": "domingos",
     **_name(SEASONS, "primavera verano otoño invierno"),
     **_count(
         "un/una/uno dos tres cuatro cinco seis siete ocho nueve diez once doce trece catorce quince",
@@ -179,7 +222,7 @@ SPANISH: Final[Lexicon] = {
     ),
     "few": "unos, unas, algunos, varios, varias, unos pocos",
     "hour": "horas",
-    "day": "día", "days": "días", "week": "semana", "weeks": "semanas", "weekend": "fin de semana, finde",
+    "day": "día", "days": "días", "week": "semana", "weeks": "semanas", "weekend": "fin de semana, finde, fines de semana",
     "month": "mes", "months": "meses", "quarter": "trimestre", "half": "mitad, semestre, quincena",
     "year": "año", "years": "años",
     "today": "hoy, esta mañana", "yesterday": "ayer", "last night": "anoche",
@@ -193,8 +236,12 @@ SPANISH: Final[Lexicon] = {
     "the": "el, la, los, las",
     "in": "en, durante, mes de", "for": "para",
     "of": "de", "of the": "del",
-    "since": "desde, a partir de, a partir del", "after": "después de, después del, tras",
-    "before": "antes de, antes del", "until": "hasta", "to": "a", "to the": "al",
+    "since": "desde, a partir de, a partir del", "after": "después de, después del, tras, más tarde que, posterior a, posterior al, posteriores a, posteriores al",
+    "more": "más de, al menos, por lo menos", "less": "menos de, como mucho",
+    "except": "excepto, salvo, menos, aparte de, aparte del, fuera de, fuera del, excepción de, excepción del, sin, sin contar, "
+    "sin incluir, quitando, excluyendo, exceptuando",
+    "not": "no, no sea, en vez de, en lugar de",
+    "before": "antes de, antes del, antes que, anterior a, anterior al, anteriores a, anteriores al", "until": "hasta", "to": "a", "to the": "al",
     "between": "entre", "and": "y, o", "onwards": "en adelante",
 }  # fmt: skip
 
@@ -204,6 +251,7 @@ PORTUGUESE: Final[Lexicon] = {
         tuple(WEEKDAYS),
         "segunda/segunda-feira terça/terça-feira quarta/quarta-feira quinta/quinta-feira sexta/sexta-feira sábado domingo",
     ),
+    **_name_plurals("segundas/segundas-feiras terças/terças-feiras quartas/quartas-feiras quintas/quintas-feiras sextas/sextas-feiras sábados domingos"),
     **_name(SEASONS, "primavera verão outono inverno"),
     **_count(
         "um/uma dois/duas três quatro cinco seis sete oito nove dez onze doze treze catorze/quatorze quinze",
@@ -212,7 +260,7 @@ PORTUGUESE: Final[Lexicon] = {
     "2th week": "segunda semana", "2th half": "segunda quinzena, segunda metade",
     "few": "uns, umas, alguns, algumas",
     "hour": "horas",
-    "day": "dia", "days": "dias", "week": "semana", "weeks": "semanas", "weekend": "fim de semana, final de semana",
+    "day": "dia", "days": "dias", "week": "semana", "weeks": "semanas", "weekend": "fim de semana, final de semana, fins de semana, finais de semana",
     "month": "mês", "months": "meses", "quarter": "trimestre", "half": "metade, semestre, quinzena",
     "year": "ano", "years": "anos",
     "today": "hoje", "yesterday": "ontem", "#2 days ago": "anteontem", "now": "agora",
@@ -224,8 +272,12 @@ PORTUGUESE: Final[Lexicon] = {
     "the": "o, os, as",
     "in": "em, durante, mês de", "in the": "no, na, nos, nas", "for": "para",
     "of": "de", "of the": "do, da, dos, das",
-    "since": "desde, a partir de, a partir do, a partir da", "after": "após, depois de, depois do, depois da",
-    "before": "antes de, antes do, antes da", "until": "até", "to": "a, ao",
+    "since": "desde, a partir de, a partir do, a partir da", "after": "após, depois de, depois do, depois da, posterior a, posteriores a",
+    "more": "mais de, pelo menos, no mínimo", "less": "menos de, no máximo",
+    "except": "exceto, excepto, salvo, menos, além de, além do, além da, exceção de, exceção do, exceção da, sem, sem contar, "
+    "tirando, excluindo",
+    "not": "não, fora, em vez de",
+    "before": "antes de, antes do, antes da, anterior a, anteriores a", "until": "até", "to": "a, ao",
     "between": "entre", "and": "e, ou", "onwards": "em diante, para cá, pra cá",
 }  # fmt: skip
 
@@ -234,6 +286,7 @@ ITALIAN: Final[Lexicon] = {
         tuple(MONTHS), "gennaio febbraio marzo aprile maggio giugno luglio agosto settembre ottobre novembre dicembre"
     ),
     **_name(tuple(WEEKDAYS), "lunedì martedì mercoledì giovedì venerdì sabato domenica"),
+    "next saturday": "sabati", "next sunday": "domeniche",
     **_name(SEASONS, "primavera estate autunno inverno"),
     **_count(
         "un/una/uno due tre quattro cinque sei sette otto nove dieci undici dodici tredici quattordici quindici",
@@ -255,7 +308,11 @@ ITALIAN: Final[Lexicon] = {
     "the": "il, lo, la, l, i, gli, le",
     "in": "in, durante, mese di", "in the": "nel, nell, nella, nello, negli, nelle, nei", "for": "per",
     "of": "di", "of the": "del, dell, della, dello, degli, delle",
-    "since": "da, dal, dall, dalla, dallo, a partire da, a partire dal", "after": "dopo",
+    "since": "da, dal, dall, dalla, dallo, a partire da, a partire dal", "after": "dopo, più tardi di",
+    "more": "più di, oltre, almeno", "less": "meno di, al massimo",
+    "except": "tranne, tranne che, eccetto, salvo, fuorché, a parte, al di fuori, eccezione di, eccezione del, escluso, esclusa, "
+    "esclusi, escluse, escludendo, senza, senza contare",
+    "not": "non, invece di",
     "before": "prima di, prima del, prima dell, prima della", "until": "fino a, fino al, fino all, fino ad, fino alla",
     "to": "a, ad, al, all, alla",
     "between": "tra, fra", "and": "e, ed, o", "onwards": "in poi",
@@ -264,23 +321,29 @@ ITALIAN: Final[Lexicon] = {
 DUTCH: Final[Lexicon] = {
     **_name(tuple(MONTHS), "januari februari maart april mei juni juli augustus september oktober november december"),
     **_name(tuple(WEEKDAYS), "maandag dinsdag woensdag donderdag vrijdag zaterdag zondag"),
+    **_name_plurals("maandagen dinsdagen woensdagen donderdagen vrijdagen zaterdagen zondagen"),
     **_name(SEASONS, "lente/voorjaar zomer herfst/najaar winter"),
     **_count("een twee drie vier vijf zes zeven acht negen tien elf twaalf dertien veertien", "eerste tweede derde vierde"),
     "few": "paar, een paar, enkele",
     "hour": "uur",
-    "day": "dag", "days": "dagen", "week": "week", "weeks": "weken", "weekend": "weekend",
+    "day": "dag", "days": "dagen", "week": "week", "weeks": "weken", "weekend": "weekend, weekenden, weekends",
     "month": "maand", "months": "maanden", "quarter": "kwartaal", "half": "helft", "year": "jaar", "years": "jaren",
     "today": "vandaag, vanochtend, vanmorgen", "yesterday": "gisteren, gisteravond", "#2 days ago": "eergisteren",
     "now": "nu",
     "this": "deze, dit",
     "last": "vorig, vorige, laatste", "past": "afgelopen",
     "next": "volgende, volgend, komende, aanstaande, elke",
-    "ago": "geleden",
+    "ago": "geleden, terug",
     "early": "begin", "mid": "half, midden, medio", "late": "eind, einde",
     "the": "de, het",
     "in": "in, tijdens", "on": "op", "about": "over",
     "of": "van, uit",
-    "since": "sinds, vanaf, sedert", "after": "na", "before": "voor", "until": "tot, tot en met, t/m, tot aan",
+    "since": "sinds, vanaf, sedert", "after": "na, later dan", "before": "voor, eerder dan, vroeger dan",
+    "until": "tot, tot en met, t/m, tot aan, uiterlijk",
+    "more": "meer dan, langer dan, minstens, ten minste, ruim", "less": "minder dan, korter dan, hoogstens, hooguit",
+    "older": "ouder dan", "newer": "nieuwer dan, recenter dan",
+    "except": "behalve, uitgezonderd, uitzondering van, afgezien van, zonder, exclusief, niet meegerekend",
+    "not": "niet, buiten, in plaats van",
     "between": "tussen", "and": "en, of",
 }  # fmt: skip
 
@@ -291,12 +354,13 @@ SWEDISH: Final[Lexicon] = {
         tuple(f"last {day}" for day in (*WEEKDAYS, *SEASONS, "weekend")),
         "måndags tisdags onsdags torsdags fredags lördags söndags våras somras höstas vintras helgens",
     ),
+    **_name_plurals("måndagar/måndagarna tisdagar/tisdagarna onsdagar/onsdagarna torsdagar/torsdagarna fredagar/fredagarna lördagar/lördagarna söndagar/söndagarna"),
     **_name(SEASONS, "våren sommaren hösten vintern"),
     **_count("en/ett två tre fyra fem sex sju åtta nio tio elva tolv tretton fjorton", "första andra tredje fjärde"),
     "few": "några, ett par",
     "hour": "timmar, timmarna",
     "day": "dag, dagen", "days": "dagar, dagarna", "week": "vecka, veckan", "weeks": "veckor, veckorna",
-    "weekend": "helg, helgen", "month": "månad, månaden", "months": "månader, månaderna", "quarter": "kvartalet",
+    "weekend": "helg, helgen, helger, helgerna", "month": "månad, månaden", "months": "månader, månaderna", "quarter": "kvartalet",
     "half": "halvan, halvåret", "year": "år, året", "years": "åren",
     "this year": "i år", "this week": "i veckan", "last year": "i fjol, ifjol", "early this year": "årsskiftet",
     "today": "idag, i dag, i morse", "yesterday": "igår, i går", "#2 days ago": "förrgår", "now": "nu",
@@ -308,7 +372,11 @@ SWEDISH: Final[Lexicon] = {
     "the": "den, det, de",
     "in": "i, under", "on": "på",
     "of": "av, från",
-    "since": "sedan, sen, från och med", "after": "efter", "before": "före, innan",
+    "since": "sedan, sen, från och med", "after": "efter, senare än", "before": "före, innan, tidigare än",
+    "more": "mer än, längre än, över, minst", "less": "mindre än, högst",
+    "older": "äldre än", "newer": "nyare än",
+    "except": "utom, förutom, bortsett från, undantag för, undantag av, utan, exklusive",
+    "not": "inte, utanför, istället för",
     "until": "till och med, fram till, tills", "to": "till",
     "between": "mellan", "and": "och, eller", "onwards": "och framåt",
 }  # fmt: skip
@@ -343,7 +411,12 @@ _RUSSIAN: Final[Lexicon] = {
     "ago": "назад",
     "early": "начало, начала, начале", "mid": "середина, середины, середине", "late": "конец, конца, конце",
     "in": "в, во, на, за, в течение",
-    "since": "с, со, начиная с, от", "after": "после", "before": "до, перед", "until": "по",
+    "since": "с, со, начиная с, от", "after": "после, позже, позднее, позже чем",
+    "before": "до, перед, раньше, ранее, раньше чем", "until": "по",
+    "more": "больше, более, больше чем, более чем, свыше", "less": "меньше, менее, меньше чем, менее чем",
+    "older": "старше", "newer": "новее",
+    "except": "кроме, помимо, исключая, за исключением, не считая, не включая, без, вне",
+    "not": "не, вместо",
     "between": "между", "and": "и, или",
     "x": "двадцать один, двадцать два, двадцать две, двадцать три, двадцать четыре, двадцать пять",
 }  # fmt: skip
@@ -365,7 +438,7 @@ LEXICONS: Final[Mapping[str, Lexicon]] = {
     "swedish": SWEDISH,
     "russian": RUSSIAN,
 }
-"""By the names in `languages`. Of two that read as much of a text, the earlier counts."""
+"""By the names in `languages`. Of two that read a text equally well, the earlier counts."""
 
 FALSE_FRIENDS: Final = frozenset({"hier", "mars", "mai", "estate", "an", "mon"})
 """Time words that are ordinary words in another language, without their accents. By themselves they name no time."""

@@ -6,7 +6,7 @@ from operator import attrgetter
 
 from engram.projections.primary.rows import MessageRow
 from engram.projections.primary.utc_offsets import StampedTime
-from engram.util.time_zones import MINUTE_MS, OverridingZone, to_local_ms
+from engram.util.time_zones import MINUTE_MS, OverridingZone, make_fixed_zone, to_local_ms
 
 
 def to_stamped_ms(message: MessageRow) -> int:
@@ -35,8 +35,18 @@ def weigh_requested_zone(requested: tzinfo, latest: StampedTime | None) -> tzinf
         return requested
     if latest is None or not latest.offset_min:
         return OverridingZone(requested)
-    agrees = to_local_ms(latest.at_ms, requested) == latest.at_ms + MINUTE_MS * latest.offset_min
-    return requested if agrees else OverridingZone(requested)
+    return requested if _agrees(requested, latest) else OverridingZone(requested)
+
+
+def choose_unrequested_zone(machine: tzinfo | None, latest: StampedTime) -> tzinfo:
+    """Return the offset of the user's `latest` message; the `machine`'s zone, which says more, unless that contradicts it."""
+    if machine is None or (latest.offset_min and not _agrees(machine, latest)):
+        return make_fixed_zone(latest.offset_min)
+    return weigh_requested_zone(machine, latest)
+
+
+def _agrees(time_zone: tzinfo, stamp: StampedTime) -> bool:
+    return to_local_ms(stamp.at_ms, time_zone) == stamp.at_ms + MINUTE_MS * stamp.offset_min
 
 
 def infer_utc_offset_min(messages: Iterable[MessageRow]) -> int:

@@ -4,6 +4,7 @@
 2. Words before one take a part of it, or a time beside it: "the end of" "May", "the week before" "3 May".
 3. Two enclose a range: "between" "May" "and" "July".
 4. One is an open end: "since" "Friday", "before" "March".
+5. An open end limits its neighbour: "last month" "before" "the 10th", "after" "May" "and" "before" "July".
 """
 
 import re
@@ -12,11 +13,12 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from datetime import date
 from itertools import filterfalse
+from operator import attrgetter
 from typing import Final, NamedTuple
 
-from engram.recall.text.terms import MONTHS
-from engram.recall.text.times.days import DAY, DayRange, enclose, shift, take_part
-from engram.recall.text.times.mentions import COUNT, UNIT, Clock, Mention, find_mentions, read_count
+from engram.recall.text.terms import MONTHS, WEEKDAYS
+from engram.recall.text.times.days import DAY, DayRange, enclose, intersect, shift, take_half, take_part
+from engram.recall.text.times.mentions import COUNT, UNIT, WEEKDAY, Clock, Mention, find_mentions, read_count
 
 CONTEXT_CHARACTERS: Final = 48
 """Of the meanings before a mention, so many can belong to it."""
@@ -29,18 +31,23 @@ def _compile_before(text: str) -> re.Pattern[str]:
 
 
 _IS_NOT_PAST: Final = re.compile(r"(?<!\S)next \Z")
-_OPEN_END: Final = _compile_before(r"(?P<word>since|after|before|until)")
-_OPEN_END_AFTER: Final = re.compile(r" (?P<word>onwards|backwards|on(?= \.|\Z))(?!\S)")
-_RANGE_START: Final = _compile_before(r"between|of|since|for|about|in")
+_OPEN_END: Final = _compile_before(r"(?P<word>since|after|newer|before|older|until)")
+_OPEN_END_AFTER: Final = re.compile(
+    r" (?P<word>onwards|backwards|on(?= \.|\Z)|and (?:before|after)(?= [.,x]|\Z))(?!\S)"
+)
+_EXCEPTION_AFTER: Final = re.compile(r"(?: ,)?(?: x)? (?:except|not) ")
+_SIDES: Final = {"and before": "backwards", "and after": "onwards"}
+_RANGE_START: Final = _compile_before(r"between|of|since|for|about|over|in")
 _RANGE_JOINT: Final = re.compile(rf"(?: ,)? (?P<word>to|until|before|-|and){_FILLERS} ")
-_LIST_JOINT: Final = re.compile(rf" (?:and|,|, and){_FILLERS} ")
-_NARROWING_JOINT: Final = re.compile(r"(?: (?:of|in|on|the|,)){0,4} ")
+LIST_JOINT: Final = re.compile(rf" (?:and|,|, and){_FILLERS} ")
+_LIMIT_JOINT: Final = re.compile(r"(?: (?:,|and|of|in|x)){0,2} ")
+NARROWING_JOINT: Final = re.compile(r"(?: (?:of|in|on|the|,)){0,4} ")
 _FOR: Final = re.compile(r"(?<!\S)for(?: the)? \Z")
 
 _PREPOSITIONS: Final = {
-    "month": _compile_before("in|of|for|about"),
-    "season": _compile_before("in|of|for|about"),
-    "weekend": _compile_before("in|on|for|about"),
+    "month": _compile_before("in|of|for|about|over"),
+    "season": _compile_before("in|of|for|about|over"),
+    "weekend": _compile_before("in|on|for|about|over"),
     "year": re.compile(r"(?<!\S)(?:in|of)(?: the)? \Z"),
     "weekday": re.compile(r"(?<!\S)(?:on|in|the) \Z"),
     "digits": re.compile(r"(?<!\S)(?:on|in|the) \Z"),
@@ -64,13 +71,15 @@ class Period(NamedTuple):
     """Whether it is just that mention."""
     is_weak: bool = False
     may_be_coming: bool = False
+    edge: date | None = None
+    """If it is vague, the first day after it for a comparison: "after the start of May" begins on 1 May."""
 
 
 def _take_numbered(match: re.Match[str], whole: DayRange) -> DayRange:
     """As in "the second week of". A first week may begin with the month, or on a Monday, so it has both."""
     unit, number = match["unit"], int(match["number"] or 0)
     if unit == "half":
-        return take_part(whole, int(number != 1), 2)
+        return take_half(whole, int(number != 1))
     if unit == "weekend":
         day = (
             shift(whole.first + DAY, number - 1, "week")
@@ -85,6 +94,15 @@ def _take_numbered(match: re.Match[str], whole: DayRange) -> DayRange:
     return DayRange(first, last)
 
 
+def _take_weekday(match: re.Match[str], whole: DayRange) -> DayRange:
+    """As in "the last Friday of"."""
+    weekday = WEEKDAYS.index(match["weekday"])
+    if not match["number"]:
+        return enclose(whole.last - (whole.last.weekday() - weekday) % 7 * DAY, "day")
+    first = whole.first + (weekday - whole.first.weekday()) % 7 * DAY
+    return enclose(shift(first, int(match["number"]) - 1, "week"), "day")
+
+
 def _take_counted(match: re.Match[str], whole: DayRange) -> DayRange:
     """As in "the first ten days of"."""
     if match["number"]:
@@ -94,6 +112,14 @@ def _take_counted(match: re.Match[str], whole: DayRange) -> DayRange:
 
 def _take_third(match: re.Match[str], whole: DayRange) -> DayRange:
     return take_part(whole, ("early", "mid", "late").index(match["third"]), 3)
+
+
+def _find_edge(match: re.Match[str], whole: DayRange) -> date | None:
+    """Return where the start, the middle or the end of a time is, if the match names one. "Early May" is no point, but a part."""
+    if "third" not in match.groupdict() or match["is_part"]:
+        return None
+    distances = {"early": 0, "mid": (whole.day_count - 1) // 2, "late": whole.day_count}
+    return whole.first + distances[match["third"]] * DAY
 
 
 def _take_week(match: re.Match[str], whole: DayRange) -> DayRange:
@@ -122,49 +148,73 @@ _PARTS: Final[Sequence[tuple[str, Callable[[re.Match[str], DayRange], DayRange]]
     (rf"{_PART} {COUNT} {UNIT}", _take_counted),
     (rf"{COUNT} {_PART} {UNIT}", _take_counted),
     (rf"{_PART} (?P<unit>day|weekend|week|month|quarter|half)", _take_numbered),
+    (rf"{_PART} {WEEKDAY}", _take_weekday),
     (r"(?P<unit>weekend|week) (?:of|(?P<since>since|early)|(?P<ending>ending))", _take_week),
-    (r"(?P<third>early|mid|late)", _take_third),
+    (r"(?P<third>early|mid|late)(?P<is_part> part)?", _take_third),
     (rf"(?:{COUNT} )?{UNIT} (?P<side>before|after)", _take_beside),
 )
 _PARTS_BEFORE: Final = [(_compile_before(text), take) for text, take in _PARTS]
-_LAST_PART: Final = re.compile(
-    rf"(?<!\S)(?:last|past)(?= (?:\S+ )?(?:day|week|month|quarter)\w* (?:of|in)(?: the| in)? "
-    rf"(?:{'|'.join(MONTHS)}|\d{{4}}|(?:last |this )?(?:month|year))(?!\S))"
+_BARE_PARTS: Final = [(re.compile(rf"(?:{text})(?!\S)"), take) for text, take in _PARTS]
+_OF_WHOLE: Final = rf" (?:of|in)(?: the| in)? (?:{'|'.join(MONTHS)}|\d{{4}}|(?:last |this )?(?:month|year))(?!\S)"
+_PART_OF_WHOLE: Final = re.compile(
+    rf"(?<!\S)(?:(?:last|past)(?= (?:\S+ )?(?:day|week|month|quarter)\w*{_OF_WHOLE})|{_PART} {WEEKDAY}(?={_OF_WHOLE}))"
 )
 """As in "the last week of July", which is not last week."""
 
 
 def find_periods(meanings: str, clock: Clock, *, is_loose: bool) -> list[Period]:
     """Return the periods in their order. If `is_loose`, a weekday, a month or a day in digits needs no preposition."""
-    mentions = find_mentions(_LAST_PART.sub("____", meanings))
-    periods = list(_resolve(mentions, meanings, clock))
-    periods = _join_neighbours(periods, meanings, clock, _narrow)
-    periods = [_take_part(each, meanings) for each in periods]
-    periods = _join_neighbours(list(filterfalse(_is_bare_unit, periods)), meanings, clock, _enclose_range)
     accepted: list[Period] = []
-    for each in periods:
-        period = _open_end(each, meanings, clock.today)
-        is_listed = accepted and _LIST_JOINT.fullmatch(meanings, accepted[-1].end, period.start)
-        if period.is_weak and (_has_preposition(period, meanings) or (is_listed and period.mention.recurs)):
-            period = period._replace(is_weak=False)
-        if not period.is_weak or (is_loose and _may_stand_alone(period, meanings)):
+    for each in find_candidates(meanings, clock):
+        is_listed = accepted and each.mention.recurs and LIST_JOINT.fullmatch(meanings, accepted[-1].end, each.start)
+        has_exception = each.mention.kind in {"month", "season"} and _EXCEPTION_AFTER.match(meanings, each.end)
+        is_time = not each.is_weak or has_exception or is_listed or _has_preposition(each, meanings)
+        period = each._replace(is_weak=not is_time)
+        if is_time or (is_loose and _may_stand_alone(period, meanings)):
             accepted.append(period._replace(may_be_coming=_may_be_coming(period, meanings, clock)))
     return accepted
 
 
+def find_candidates(meanings: str, clock: Clock, *, has_plurals: bool = False) -> list[Period]:
+    """Return all that may be periods, also weak ones. With `has_plurals`, "Mondays" counts as Monday."""
+    mentions = find_mentions(_PART_OF_WHOLE.sub(lambda match: "_" * len(match[0]), meanings))
+    plurals = {"weekday", "weekend"} if has_plurals else set()
+    mentions = [each for each in mentions if each.kind in plurals or not _is_next(each, meanings)]
+    periods = _join_neighbours(list(_resolve(mentions, clock)), meanings, clock, _narrow)
+    periods = _take_parts(periods, meanings)
+    periods = _join_neighbours(list(filterfalse(_is_bare_unit, periods)), meanings, clock, _limit_whole)
+    periods = _join_neighbours(periods, meanings, clock, _enclose_range)
+    periods = [_open_end(each, meanings, clock.today) for each in periods]
+    return _join_neighbours(periods, meanings, clock, _join_open_ends)
+
+
+def read_bare_part(meanings: str, position: int, whole: Period) -> Period | None:
+    """Return the part of a whole that words at a position name without repeating it: "the first week"."""
+    for pattern, take in _BARE_PARTS:
+        if take not in {_take_week, _take_beside} and (match := pattern.match(meanings, position)):
+            with suppress(ValueError, OverflowError):
+                days = take(match, whole.days)
+                return Period(position, match.end(), days, whole.mention._replace(recurs=False), is_plain=False)
+    return None
+
+
 def find_dates(meanings: str, clock: Clock) -> list[Period]:
     """Return only the days and months that are written with their numbers, each by itself."""
-    return list(_resolve(find_mentions(meanings, only_dates=True), meanings, clock))
+    mentions = find_mentions(meanings, only_dates=True)
+    return list(_resolve([each for each in mentions if not _is_next(each, meanings)], clock))
 
 
-def _resolve(mentions: Sequence[Mention], meanings: str, clock: Clock) -> Iterator[Period]:
+def _is_next(mention: Mention, meanings: str) -> bool:
+    follows_next = _search_before(_IS_NOT_PAST, meanings, mention.start) is not None
+    return follows_next or meanings.startswith(" next", mention.end)
+
+
+def _resolve(mentions: Sequence[Mention], clock: Clock) -> Iterator[Period]:
     for each in mentions:
-        if _search_before(_IS_NOT_PAST, meanings, each.start) or meanings.startswith(" next", each.end):
-            continue
         with suppress(ValueError, OverflowError):
-            yield Period(
-                each.start, each.end, each.resolve(clock), each, is_weak=each.is_weak, may_be_coming=each.may_be_coming
-            )
+            period = Period(each.start, each.end, each.resolve(clock), each)
+            edge = None if each.find_edge is None else each.find_edge(clock)
+            yield period._replace(is_weak=each.is_weak, may_be_coming=each.may_be_coming, edge=edge)
 
 
 def _search_before(pattern: re.Pattern[str], meanings: str, end: int) -> re.Match[str] | None:
@@ -186,7 +236,7 @@ def _join_neighbours(
     return joined
 
 
-def _resolve_until(period: Period, last: date, clock: Clock) -> DayRange:
+def resolve_until(period: Period, last: date, clock: Clock) -> DayRange:
     """Return the latest days of a recurring period that begin up to `last`. Of a part, that is the same part."""
     today = last + DAY if period.mention.kind == "weekday" else last
     whole, moved = period.mention.resolve(clock), period.mention.resolve(clock._replace(today=today))
@@ -195,7 +245,7 @@ def _resolve_until(period: Period, last: date, clock: Clock) -> DayRange:
 
 
 def _narrow(left: Period, right: Period, meanings: str, clock: Clock) -> Period | None:
-    if not _NARROWING_JOINT.fullmatch(meanings, left.end, right.start):
+    if not NARROWING_JOINT.fullmatch(meanings, left.end, right.start):
         return None
     for part, whole in ((left, right), (right, left)):
         if not part.mention.recurs:
@@ -203,13 +253,27 @@ def _narrow(left: Period, right: Period, meanings: str, clock: Clock) -> Period 
         is_weekday = part.mention.kind == "weekday"
         if is_weekday and whole.days.day_count == 1 and whole.mention.kind != "weekday":
             return whole._replace(start=left.start, end=right.end, is_weak=False)  # "Friday, 23 January"
-        if whole.mention.recurs or whole.is_weak or (is_weekday and whole.days.day_count > 7):  # noqa: PLR2004 - a week
+        if whole.mention.recurs or whole.is_weak or (is_weekly(part) and whole.days.day_count > 7):  # noqa: PLR2004 - a week
             continue
-        days = _resolve_until(part, whole.days.last, clock)
+        days = resolve_until(part, whole.days.last, clock)
         if days.first >= whole.days.first and days != whole.days:
             mention = part.mention._replace(recurs=False)
             return Period(left.start, right.end, days, mention, is_plain=False, may_be_coming=whole.may_be_coming)
     return None
+
+
+def _take_parts(periods: Sequence[Period], meanings: str) -> list[Period]:
+    """Words belong to one period. "The last week before 3 May" is one, and "last year after June" is two so far."""
+    parts: list[Period] = []
+    for period in periods:
+        part = _take_part(period, meanings)
+        if parts and part.start < parts[-1].end and not _is_bare_unit(parts[-1]):
+            if parts[-1].is_weak or meanings.endswith("the ", 0, parts[-1].start):
+                part = part._replace(start=min(part.start, parts.pop().start))
+            else:
+                part = period
+        parts.append(part)
+    return parts
 
 
 def _take_part(period: Period, meanings: str) -> Period:
@@ -220,8 +284,41 @@ def _take_part(period: Period, meanings: str) -> Period:
         with suppress(ValueError, OverflowError):
             days = take(match, period.days)
             if days.first <= days.last:
-                return period._replace(start=match.start(), days=days, is_plain=False, is_weak=False)
+                edge = _find_edge(match, period.days)
+                return period._replace(start=match.start(), days=days, is_plain=False, is_weak=False, edge=edge)
     return period
+
+
+def _limit_whole(whole: Period, bound: Period, meanings: str, clock: Clock) -> Period | None:
+    """As in "in March before the 15th", and "last year after June". In "from March before May", as Russian has it, they are a range."""
+    word = _search_before(_OPEN_END, meanings, bound.start)
+    if word is None or not _LIMIT_JOINT.fullmatch(meanings, whole.end, word.start()) or whole.days.day_count == 1:
+        return None
+    if _search_before(_OPEN_END, meanings, whole.start) or _is_now(bound):
+        return None
+    if bound.mention.recurs:
+        days = resolve_until(bound, whole.days.last, clock)
+        edge = bound.edge and bound.edge + (days.first - bound.days.first)
+        bound = bound._replace(days=days, edge=edge)
+    if not (whole.days.first <= bound.days.first <= whole.days.last and bound.days.day_count < whole.days.day_count):
+        return None
+    return _overlap(whole, _open_end(bound, meanings, clock.today))
+
+
+def _join_open_ends(left: Period, right: Period, meanings: str, clock: Clock) -> Period | None:
+    """As in "after May but before July". "Before May and after July" has no day in common, and stays two periods."""
+    if not _LIMIT_JOINT.fullmatch(meanings, left.end, right.start):
+        return None
+    earlier, later = sorted((left, right), key=attrgetter("days"))
+    is_open = earlier.days.first == date.min < later.days.first and later.days.last >= clock.today
+    return _overlap(left, right) if is_open else None
+
+
+def _overlap(left: Period, right: Period) -> Period | None:
+    days = intersect(left.days, right.days)
+    if days is None:
+        return None
+    return Period(left.start, right.end, days, left.mention._replace(recurs=False), is_plain=False)
 
 
 def _enclose_range(left: Period, right: Period, meanings: str, clock: Clock) -> Period | None:
@@ -231,6 +328,8 @@ def _enclose_range(left: Period, right: Period, meanings: str, clock: Clock) -> 
     if joint is None or (joint["word"] == "and" and opener != "between"):
         return None
     if _is_now(left) and opener != "between":
+        return None
+    if joint["word"] == "before" and meanings.endswith("after ", 0, left.start):  # two open ends
         return None
     if left.is_weak and right.is_weak and not opener and left.mention.kind != right.mention.kind:
         return None
@@ -245,18 +344,25 @@ def _order_ends(left: Period, right: Period, clock: Clock) -> tuple[DayRange, Da
     """An end without a year, a month or a week takes that of the other."""
     left_cycle, right_cycle = _get_cycle(left), _get_cycle(right)
     if left.mention.recurs and (not right.mention.recurs or _CYCLES.index(left_cycle) < _CYCLES.index(right_cycle)):
-        return _resolve_until(left, right.days.last, clock), right.days  # "from the 28th to 2 May"
+        return resolve_until(left, right.days.last, clock), right.days  # "from the 28th to 2 May"
     if not right.mention.recurs or (right_cycle == "week" and left_cycle != "week"):  # "from 3 May to Friday"
         return left.days, right.days
-    following = _resolve_until(right, shift(left.days.first, 1, right_cycle) - DAY, clock)
+    following = resolve_until(right, shift(left.days.first, 1, right_cycle) - DAY, clock)
     if left.mention.recurs and right_cycle == "week" and following.first > clock.today:  # last week's, then
-        return _resolve_until(left, right.days.last, clock), right.days
+        return resolve_until(left, right.days.last, clock), right.days
     return left.days, following
+
+
+def is_weekly(period: Period) -> bool:
+    """Return whether it comes every week: "Tuesday", "the weekend"."""
+    return period.mention.recurs and _get_cycle(period) == "week"
 
 
 def _get_cycle(period: Period) -> str:
     """Return how often its kind recurs."""
-    return {"weekday": "week", "weekend": "week", "day_of_month": "month"}.get(period.mention.kind, "year")
+    return {"weekday": "week", "weekend": "week", "workdays": "week", "day_of_month": "month"}.get(
+        period.mention.kind, "year"
+    )
 
 
 def _open_end(period: Period, meanings: str, today: date) -> Period:
@@ -264,16 +370,27 @@ def _open_end(period: Period, meanings: str, today: date) -> Period:
     after = _OPEN_END_AFTER.match(meanings, period.end)
     if after and after["word"] == "on" and not meanings.endswith("of ", 0, period.start):  # only in "from March on"
         after = None
-    word = after["word"] if after else before["word"] if before else ""
+    word = _SIDES.get(after["word"], after["word"]) if after else before["word"] if before else ""
     if not word or _is_now(period) or period.days.first > today:
         return period
     first, last = period.days
     start, end = before.start() if before else period.start, after.end() if after else period.end
     opened = period._replace(start=start, end=end, is_plain=False, is_weak=False)
-    if word in {"before", "until", "backwards"}:
-        return opened._replace(days=DayRange(date.min, first - DAY if word == "before" and first > date.min else last))
-    first = last + DAY if word == "after" and last < today else first
+    if word in {"before", "older"}:
+        return opened._replace(days=DayRange(date.min, max(period.edge or first, date.min + DAY) - DAY))
+    if word in {"until", "backwards"}:
+        counted_day = period.edge if period.is_plain else None  # "two weeks ago or more"
+        return opened._replace(days=DayRange(date.min, counted_day or last))
+    if word in {"after", "newer"}:
+        first = _find_day_after(period, today)
     return opened._replace(days=DayRange(first, today), may_be_coming=period.may_be_coming and word != "since")
+
+
+def _find_day_after(period: Period, today: date) -> date:
+    """Of a time that is not over, that is its first day."""
+    if period.edge is not None:
+        return min(period.edge, today)
+    return period.days.last + DAY if period.days.last < today else period.days.first
 
 
 def _is_now(period: Period) -> bool:

@@ -5,14 +5,16 @@
 
 import re
 import unicodedata
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from collections.abc import Set as AbstractSet
 from difflib import SequenceMatcher
 from typing import Final, NamedTuple
 
 from engram.recall.text.languages import ENGLISH, detect_language
 from engram.recall.text.terms import MONTHS, WEEKDAYS
+from engram.recall.text.times.days import expand_year
 from engram.recall.text.times.lexicons import FALSE_FRIENDS, LEXICONS, SEASONS, Lexicon
+from engram.recall.text.translation import is_foreign
 
 OTHER_WORD: Final = "x"
 PUNCTUATION: Final = "."
@@ -25,10 +27,19 @@ _SHORT_MONTH_LETTERS: Final = 4
 _LONG_NAME_LETTERS: Final = 7
 _LONG_NAMES: Final = {name[:3]: name for name in (*MONTHS, *WEEKDAYS, "yesterday") if len(name) >= _LONG_NAME_LETTERS}
 _TYPO_SIMILARITY_MIN: Final = 0.85
+_OPPOSITES: Final = {
+    "more": "less",
+    "less": "more",
+    "older": "newer",
+    "newer": "older",
+    "before": "since",
+    "after": "until",
+}
 _DASHES: Final = "-~\u2013\u2014"
 
 _TOKEN: Final = re.compile(
-    r"""(?P<date>(?<![\w.,/])(?:\d{4}[-/.]\d\d?[-/.]\d\d?|\d\d?(?P<mark>[-/.])\d\d?(?P=mark)(?:\d{4}|\d\d)|\d\d?/\d\d?|\d\d?\.\d\d?\.)(?![\d/]))
+    r"""(?P<date>(?<![\w.,/])(?:\d{4}[-/.]\d\d?[-/.]\d\d?|\d\d?(?P<mark>[-/.])\d\d?(?P=mark)(?:\d{4}|\d\d)|\d\d?[/.]\d{4}|\d\d?/\d\d?|\d\d?\.\d\d?\.)(?![\d/]))
+      | (?P<decimal>(?<![\w.,/$€£])\d\d\.\d\d(?![\w%]|[.,]\d))
       | (?<!\w)['\u2019](?P<short_year>\d\d)(?!\w)
       | (?P<ordinal>\d\d?)(?:st|nd|rd|th|er|e|ste|de|:e|:a|-?го|[º°]|\.(?!\d))(?!\w)
       | (?P<quarter>q[1-4])(?!\w)
@@ -72,14 +83,19 @@ def list_readings(text: str) -> Iterator[Reading]:
     """Yield a lower-case text in each language in which it may name a time."""
     words = set(map(_normalize, _WORD.findall(text)))
     has_digit = _DATE_DIGITS.search(text) is not None
+    detected = detect_language(_WORD.findall(text), 1) if has_digit else ENGLISH
     matches: list[re.Match[str]] = []
     for language, dictionary in _DICTIONARIES.items():
         anchors = dictionary.anchors & words
         if anchors and anchors <= FALSE_FRIENDS and not _may_be_in(language, text, dictionary, words):
             anchors = frozenset()
-        if anchors or (has_digit and (language == ENGLISH or not dictionary.connectors.isdisjoint(words))):
+        may_have_date = has_digit and (language in {ENGLISH, detected} or not dictionary.connectors.isdisjoint(words))
+        if anchors or may_have_date:
+            has_decimal_comma = language != ENGLISH and has_digit and is_foreign(text)
             matches = matches or list(_TOKEN.finditer(text))
-            yield Reading(language, list(_translate(matches, dictionary)))
+            yield Reading(
+                language, _join_negations(_translate(matches, dictionary, has_decimal_comma=has_decimal_comma))
+            )
 
 
 def _may_be_in(language: str, text: str, dictionary: _Dictionary, words: AbstractSet[str]) -> bool:
@@ -90,7 +106,9 @@ def _may_be_in(language: str, text: str, dictionary: _Dictionary, words: Abstrac
     return detected == language or (detected == ENGLISH and len(words & dictionary.longest.keys()) > 1)
 
 
-def _translate(matches: Sequence[re.Match[str]], dictionary: _Dictionary) -> Iterator[Token]:
+def _translate(
+    matches: Sequence[re.Match[str]], dictionary: _Dictionary, *, has_decimal_comma: bool
+) -> Iterator[Token]:
     """Yield the tokens, taking the longest phrase at each place."""
     words = [_normalize(match[0]) for match in matches]
     position = 0
@@ -99,7 +117,9 @@ def _translate(matches: Sequence[re.Match[str]], dictionary: _Dictionary) -> Ite
         lengths = range(min(dictionary.longest.get(words[position], 0), len(words) - position), 0, -1)
         phrases = (tuple(words[position : position + length]) for length in lengths)
         phrase = next((each for each in phrases if each in dictionary.meanings), None)
-        meanings = [_classify(match)] if phrase is None else dictionary.meanings[phrase]
+        meanings = (
+            [_classify(match, has_decimal_comma=has_decimal_comma)] if phrase is None else dictionary.meanings[phrase]
+        )
         position += len(phrase or [match])
         yield from (Token(meaning, match.start(), matches[position - 1].end()) for meaning in meanings)
         is_short_month = meanings[-1] in MONTHS and len(match[0]) <= _SHORT_MONTH_LETTERS
@@ -107,17 +127,30 @@ def _translate(matches: Sequence[re.Match[str]], dictionary: _Dictionary) -> Ite
             position += 1
 
 
-def _classify(match: re.Match[str]) -> str:
+def _join_negations(tokens: Iterable[Token]) -> list[Token]:
+    """Return the tokens with one for a negated comparison: "not before" means "since"."""
+    joined: list[Token] = []
+    for token in tokens:
+        if token.meaning in _OPPOSITES and joined and joined[-1].meaning == "not":
+            joined[-1] = Token(_OPPOSITES[token.meaning], joined[-1].start, token.end)
+        else:
+            joined.append(token)
+    return joined
+
+
+def _classify(match: re.Match[str], *, has_decimal_comma: bool) -> str:
     """Return the meaning of what no lexicon has."""
+    if match["decimal"] and has_decimal_comma:  # then "12.07" is a day
+        return f"{match[0]}."
     if match["ordinal"]:
         return f"{int(match['ordinal'])}th"
     if match["short_year"]:
-        return f"20{match['short_year']}"
+        return str(expand_year(int(match["short_year"])))
     if match.lastgroup in {"date", "quarter", "number"} or match[0] == ",":
         return match[0]
     if match.lastgroup:
         return OTHER_WORD
-    return "-" if match[0] in _DASHES else PUNCTUATION
+    return "-" if match[0] in _DASHES else "and" if match[0] in "&+" else PUNCTUATION
 
 
 def _normalize(word: str) -> str:
@@ -146,7 +179,7 @@ def _build_dictionary(lexicon: Lexicon) -> _Dictionary:
         longest[words[0]] = max(longest.get(words[0], 0), len(words))
     anchors = {max(words, key=len) for words, meaning in meanings.items() if not _ANCHORS.isdisjoint(meaning)}
     anchors |= {words[-1] for words, meaning in meanings.items() if meaning[-1] in WEEKDAYS}
-    openers = {"since", "after", "before", "until", "between", "in", "on", "of"}
+    openers = {"since", "after", "before", "until", "between", "in", "on", "of", "except"}
     connectors = {words[0] for words, meaning in meanings.items() if meaning[0] in openers}
     return _Dictionary(meanings, longest, anchors, connectors)
 

@@ -168,6 +168,8 @@ _PHRASES: Final[tuple[_Phrase, ...]] = (
     (rf"{_SMALL}\s*[月월](?!間|间)份?", lambda m: f" in {_month_name(m[1])} "),
     (rf"(?<=[到至]){_SMALL}[日号號]", lambda m: f" {_numeral_to_digits(m[1])}th "),
     (rf"(?:过去|過去|最近|近|这|這)的?\s*{_COUNT}\s*{_UNIT}", lambda m: f" past {_count_units(m)} "),
+    (rf"(?:超过|超過|至少){_COUNT}\s*{_UNIT}以?前", lambda m: f" more than {_count_units(m)} ago "),
+    (rf"不到{_COUNT}\s*{_UNIT}以?前", lambda m: f" less than {_count_units(m)} ago "),
     (rf"{_COUNT}\s*{_UNIT}以?前", lambda m: f" {_count_units(m)} ago "),
     (f"上上{_WEEK}", lambda _: " week before last "),
     (f"上{_WEEK}末", lambda _: " last weekend "),
@@ -194,6 +196,8 @@ _PHRASES: Final[tuple[_Phrase, ...]] = (
     (r"(?<=[a-z\d] )[和与](?= [a-z\d ]{1,30}之[间間])", lambda _: " to "),
     (r" ([a-z\d][a-z\d ]{1,30}) [之以][后後]", lambda m: f" after {m[1]} "),
     (r" ([a-z\d][a-z\d ]{1,30}) [之以]前", lambda m: f" before {m[1]} "),
+    (r"(?:除了?|不包括|不算)(?= [a-z\d])", lambda _: " except "),
+    (r"(?<!except ) ([a-z\d][a-z\d ]{1,30}) [之以]外", lambda m: f" except {m[1]} "),
     (r"(?:自从|自從)(?= [a-z\d])", lambda _: " since "),
     (r"(?:截至|截止到?|直到)(?= [a-z\d])", lambda _: " until "),
 )
@@ -240,6 +244,8 @@ _word: Final = re.compile(
     rf"(?<!\w)(?:{'|'.join(sorted(map(re.escape, _ENGLISH_BY_WORD), key=len, reverse=True))})(?!\w)"
 )
 _unspaced: Final = re.compile("[年月日天周週今昨去先上星礼년월어오지작]")
+_han: Final = re.compile("[\u4e00-\u9fff]")
+_kana: Final = re.compile("[\u3041-\u30ff]")
 _digit: Final = re.compile(r"\d")
 _phrases: Final = [(re.compile(pattern), said) for pattern, said in _PHRASES]
 _ascii_word: Final = re.compile("[a-z]+")
@@ -254,6 +260,11 @@ def translate_time_words(text: str) -> str:
         for pattern, replacement in _phrases:
             text = pattern.sub(replacement, text)
     return text
+
+
+def is_chinese(text: str) -> bool:
+    """Return whether a text is in the one language of which the words around times are translated, too."""
+    return _han.search(text) is not None and _kana.search(text) is None
 
 
 def _translate_word(match: re.Match[str]) -> str:
