@@ -247,7 +247,7 @@ MUTANTS = (
         "prompt-dates-by-server-clock",
         "a server's offset dates the messages although the app passes the user's zone",
         "engram/recall/text/times/offsets.py",
-        "return requested if agrees else OverridingZone(requested)",
+        "return requested if _agrees(requested, latest) else OverridingZone(requested)",
         "return requested",
         ("tests/recall/context/test_periods.py",),
     ),

@@ -116,7 +116,7 @@ ENGLISH: Final[Lexicon] = {
     "except": "except, excepting, excepted, exception of, other than, apart from, aside from, besides, excluding, excluded, excl, "
     "outside of, barring, save for, ignoring, omitting, leaving out, leaving aside, not counting, not including, not counted, "
     "not included, without counting, don't count, don't include, anything but, everything but, all but, any time but, anytime but, "
-    "day but, days but",
+    "every day but, any day but, all days but",
     "not": "not, isn't, wasn't, weren't, instead of, rather than, outside, minus, without, w/o, skipping, " + ", ".join(_OMITTING_VERBS),
     "than": "than, unlike, versus, vs, sans, near, close to, next to, toward, towards, short of, shy of, far from, away from, "
     "side of, eve of, rest of, remainder of, "

@@ -12,7 +12,7 @@ from calendar import SUNDAY
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from datetime import date
-from itertools import filterfalse
+from itertools import filterfalse, pairwise
 from operator import attrgetter
 from typing import Final, NamedTuple
 
@@ -35,7 +35,7 @@ _OPEN_END: Final = _compile_before(r"(?P<word>since|after|newer|before|older|unt
 _OPEN_END_AFTER: Final = re.compile(
     r" (?P<word>onwards|backwards|on(?= \.|\Z)|and (?:before|after)(?= [.,x]|\Z))(?!\S)"
 )
-_EXCEPTION_AFTER: Final = re.compile(r"(?: ,)?(?: x)? (?:except|not) ")
+_EXCEPTION_AFTER: Final = re.compile(r"(?: [,x]){0,2} (?:except|not) ")
 _SIDES: Final = {"and before": "backwards", "and after": "onwards"}
 _RANGE_START: Final = _compile_before(r"between|of|since|for|about|over|in")
 _RANGE_JOINT: Final = re.compile(rf"(?: ,)? (?P<word>to|until|before|-|and){_FILLERS} ")
@@ -71,8 +71,8 @@ class Period(NamedTuple):
     """Whether it is just that mention."""
     is_weak: bool = False
     may_be_coming: bool = False
-    edge: date | None = None
-    """If it is vague, the first day after it for a comparison: "after the start of May" begins on 1 May."""
+    core: DayRange | None = None
+    """If `days` are generous, those that a comparison goes by. "The start of May" is a point, which ends before it begins."""
 
 
 def _take_numbered(match: re.Match[str], whole: DayRange) -> DayRange:
@@ -114,12 +114,20 @@ def _take_third(match: re.Match[str], whole: DayRange) -> DayRange:
     return take_part(whole, ("early", "mid", "late").index(match["third"]), 3)
 
 
-def _find_edge(match: re.Match[str], whole: DayRange) -> date | None:
-    """Return where the start, the middle or the end of a time is, if the match names one. "Early May" is no point, but a part."""
+def _find_core(match: re.Match[str], whole: DayRange) -> DayRange | None:
+    """Return `Period.core` for a numbered week, and for the start, the middle or the end of a time. "Early May" is no point."""
+    if match.groupdict().get("unit") == "week" and match.groupdict().get("number") and "count" not in match.groupdict():
+        first = shift(whole.first, int(match["number"]) - 1, "week")
+        return DayRange(first, first + 6 * DAY)
     if "third" not in match.groupdict() or match["is_part"]:
         return None
     distances = {"early": 0, "mid": (whole.day_count - 1) // 2, "late": whole.day_count}
-    return whole.first + distances[match["third"]] * DAY
+    return _build_point(whole.first + distances[match["third"]] * DAY)
+
+
+def _build_point(day: date) -> DayRange:
+    """Return the moment at which a day begins."""
+    return DayRange(day, day - DAY)
 
 
 def _take_week(match: re.Match[str], whole: DayRange) -> DayRange:
@@ -167,7 +175,7 @@ def find_periods(meanings: str, clock: Clock, *, is_loose: bool) -> list[Period]
     accepted: list[Period] = []
     for each in find_candidates(meanings, clock):
         is_listed = accepted and each.mention.recurs and LIST_JOINT.fullmatch(meanings, accepted[-1].end, each.start)
-        has_exception = each.mention.kind in {"month", "season"} and _EXCEPTION_AFTER.match(meanings, each.end)
+        has_exception = each.mention.kind in {"month", "season", "year"} and _EXCEPTION_AFTER.match(meanings, each.end)
         is_time = not each.is_weak or has_exception or is_listed or _has_preposition(each, meanings)
         period = each._replace(is_weak=not is_time)
         if is_time or (is_loose and _may_stand_alone(period, meanings)):
@@ -181,7 +189,7 @@ def find_candidates(meanings: str, clock: Clock, *, has_plurals: bool = False) -
     plurals = {"weekday", "weekend"} if has_plurals else set()
     mentions = [each for each in mentions if each.kind in plurals or not _is_next(each, meanings)]
     periods = _join_neighbours(list(_resolve(mentions, clock)), meanings, clock, _narrow)
-    periods = _take_parts(periods, meanings)
+    periods = _take_parts(_share_cycles(periods, meanings, clock), meanings)
     periods = _join_neighbours(list(filterfalse(_is_bare_unit, periods)), meanings, clock, _limit_whole)
     periods = _join_neighbours(periods, meanings, clock, _enclose_range)
     periods = [_open_end(each, meanings, clock.today) for each in periods]
@@ -213,8 +221,8 @@ def _resolve(mentions: Sequence[Mention], clock: Clock) -> Iterator[Period]:
     for each in mentions:
         with suppress(ValueError, OverflowError):
             period = Period(each.start, each.end, each.resolve(clock), each)
-            edge = None if each.find_edge is None else each.find_edge(clock)
-            yield period._replace(is_weak=each.is_weak, may_be_coming=each.may_be_coming, edge=edge)
+            core = None if each.find_edge is None else _build_point(each.find_edge(clock))
+            yield period._replace(is_weak=each.is_weak, may_be_coming=each.may_be_coming, core=core)
 
 
 def _search_before(pattern: re.Pattern[str], meanings: str, end: int) -> re.Match[str] | None:
@@ -262,6 +270,38 @@ def _narrow(left: Period, right: Period, meanings: str, clock: Clock) -> Period 
     return None
 
 
+def _share_cycles(periods: Sequence[Period], meanings: str, clock: Clock) -> list[Period]:
+    """In a list, one week, month or year holds for all: "Monday and Wednesday last week", "in 2024 in March and May"."""
+    shared = list(periods)
+    pairs = [
+        (number, number + 1)
+        for number, (left, right) in enumerate(pairwise(periods))
+        if left.mention.kind == right.mention.kind and LIST_JOINT.fullmatch(meanings, left.end, right.start)
+    ]
+    for number, anchor_number in (*reversed(pairs), *((later, earlier) for earlier, later in pairs)):
+        period, anchor = shared[number], shared[anchor_number]
+        if period.mention.recurs and not anchor.mention.recurs:
+            with suppress(ValueError, OverflowError):
+                days = _resolve_beside(period, anchor, clock)
+                shared[number] = period._replace(
+                    days=days,
+                    mention=period.mention._replace(recurs=False),
+                    is_plain=False,
+                    is_weak=False,
+                    may_be_coming=anchor.may_be_coming,
+                )
+    return shared
+
+
+def _resolve_beside(period: Period, anchor: Period, clock: Clock) -> DayRange:
+    """A list of months or days goes forward: "December and January 2026"."""
+    cycle = _get_cycle(period)
+    if cycle == "week":
+        return resolve_until(period, enclose(anchor.days.first, cycle).last, clock)
+    last = anchor.days.last if period.start < anchor.start else shift(anchor.days.first, 1, cycle) - DAY
+    return resolve_until(period, last, clock)
+
+
 def _take_parts(periods: Sequence[Period], meanings: str) -> list[Period]:
     """Words belong to one period. "The last week before 3 May" is one, and "last year after June" is two so far."""
     parts: list[Period] = []
@@ -284,8 +324,8 @@ def _take_part(period: Period, meanings: str) -> Period:
         with suppress(ValueError, OverflowError):
             days = take(match, period.days)
             if days.first <= days.last:
-                edge = _find_edge(match, period.days)
-                return period._replace(start=match.start(), days=days, is_plain=False, is_weak=False, edge=edge)
+                core = _find_core(match, period.days)
+                return period._replace(start=match.start(), days=days, is_plain=False, is_weak=False, core=core)
     return period
 
 
@@ -298,8 +338,9 @@ def _limit_whole(whole: Period, bound: Period, meanings: str, clock: Clock) -> P
         return None
     if bound.mention.recurs:
         days = resolve_until(bound, whole.days.last, clock)
-        edge = bound.edge and bound.edge + (days.first - bound.days.first)
-        bound = bound._replace(days=days, edge=edge)
+        distance = days.first - bound.days.first
+        core = bound.core and DayRange(bound.core.first + distance, bound.core.last + distance)
+        bound = bound._replace(days=days, core=core)
     if not (whole.days.first <= bound.days.first <= whole.days.last and bound.days.day_count < whole.days.day_count):
         return None
     return _overlap(whole, _open_end(bound, meanings, clock.today))
@@ -333,11 +374,19 @@ def _enclose_range(left: Period, right: Period, meanings: str, clock: Clock) -> 
         return None
     if left.is_weak and right.is_weak and not opener and left.mention.kind != right.mention.kind:
         return None
-    first, last = _order_ends(left, right, clock)
+    first, last = _order_ends(_narrow_middle(left), _narrow_middle(right), clock)
     days = DayRange(min(first.first, last.first), max(first.last, last.last))
     start = opening.start() if opening else left.start
     may_be_coming = left.may_be_coming and right.may_be_coming and right.mention.recurs
     return Period(start, right.end, days, left.mention, is_plain=False, may_be_coming=may_be_coming)
+
+
+def _narrow_middle(end: Period) -> Period:
+    """As the end of a range, "mid-June" is a point within a few days, and no third of the month."""
+    if end.core is None or end.is_plain or not end.days.first < end.core.first <= end.days.last:
+        return end
+    margin = end.days.day_count // 5 * DAY
+    return end._replace(days=DayRange(end.core.first - margin, end.core.first + margin))
 
 
 def _order_ends(left: Period, right: Period, clock: Clock) -> tuple[DayRange, DayRange]:
@@ -377,9 +426,9 @@ def _open_end(period: Period, meanings: str, today: date) -> Period:
     start, end = before.start() if before else period.start, after.end() if after else period.end
     opened = period._replace(start=start, end=end, is_plain=False, is_weak=False)
     if word in {"before", "older"}:
-        return opened._replace(days=DayRange(date.min, max(period.edge or first, date.min + DAY) - DAY))
+        return opened._replace(days=DayRange(date.min, max((period.core or period.days).first, date.min + DAY) - DAY))
     if word in {"until", "backwards"}:
-        counted_day = period.edge if period.is_plain else None  # "two weeks ago or more"
+        counted_day = period.core.first if period.core and period.is_plain else None  # "two weeks ago or more"
         return opened._replace(days=DayRange(date.min, counted_day or last))
     if word in {"after", "newer"}:
         first = _find_day_after(period, today)
@@ -388,9 +437,8 @@ def _open_end(period: Period, meanings: str, today: date) -> Period:
 
 def _find_day_after(period: Period, today: date) -> date:
     """Of a time that is not over, that is its first day."""
-    if period.edge is not None:
-        return min(period.edge, today)
-    return period.days.last + DAY if period.days.last < today else period.days.first
+    last = (period.core or period.days).last
+    return last + DAY if last < today else period.days.first
 
 
 def _is_now(period: Period) -> bool:
