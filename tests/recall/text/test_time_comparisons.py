@@ -86,6 +86,8 @@ def read(question: str, zone=UTC) -> tuple[str, bool]:
         ("after the first week of October", "10-08..12-14"),
         ("from mid-August to mid-September", "08-14..09-17"),
         ("older than 10 days but no older than a month", "11-14..12-04"),
+        ("in October except the first week", "10-08..10-31"),
+        ("notes at most 30 days old", "11-14..12-14"),
         ("in 03/2026", "03-01..03-31"),
         ("from 4/25 to 5/2", "04-25..05-02"),
         ("What was I up to last week?", "12-07..12-13"),
@@ -138,7 +140,14 @@ def test_a_time_with_words_that_are_not_understood_is_kept_but_not_certain(quest
 
 
 @pytest.mark.parametrize(
-    "question", ["Is the 15-bar pump good?", "Which of the 3 of us?", "a film for over 12s", "Is it done in 10.05?"]
+    "question",
+    [
+        "Is the 15-bar pump good?",
+        "Which of the 3 of us?",
+        "a film for over 12s",
+        "toys for kids under 3 years old",
+        "Is it done in 10.05?",
+    ],
 )
 def test_other_numbers_are_no_days(question: str) -> None:
     assert read(question) == ("", False)

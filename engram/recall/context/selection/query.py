@@ -64,7 +64,7 @@ _SENTENCE_END: Final = re.compile(r"(?<=[^\W\d]{4}[.!?]) |(?<=\?) |(?<=[。\uff0
 """Not after a number or a short form, which may be a part of a date: "7. Mai", "Sep. 3"."""
 
 _SEARCH_PHRASE: Final = re.compile(
-    r"(?i)(?:what|where|who|which|how|i (?:want|need)|(?:my|our) (?:\w++ ){1,2}(?:from|of|for))\b"
+    r"(?i)(?:what|where|who|which|how|i (?:want|need)(?! to)|(?:my|our) (?:\w++ ){1,2}(?:from|of|for))\b"
 )
 """The beginning of what somebody looks for, without a question: "what I ate on Monday", "my notes from May"."""
 

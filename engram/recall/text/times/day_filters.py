@@ -132,7 +132,7 @@ def _continues(period: Period, meanings: str, end: int) -> bool:
 def _list_days(part: Period, whole: DayRange, clock: Clock) -> Iterator[DayRange]:
     """Yield the days that a part means in a whole: for "Sunday", each Sunday. Beyond `PIECES_MAX`, only one more."""
     if not part.mention.recurs or whole.first == date.min:
-        yield part.days
+        yield part.core if part.core and part.core.day_count else part.days  # in doubt, fewer days are left out
         return
     last = min(whole.last, clock.today)
     with suppress(ValueError, OverflowError):

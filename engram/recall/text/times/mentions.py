@@ -336,6 +336,7 @@ _ALL: Final = [
         (rf"(?:ago|before) {_COMPARISON} (?:{COUNT} )?{UNIT}(?: since| ago)?", _parse_compared, "relative"),
         (rf"{_COMPARISON} (?:{COUNT} )?{UNIT}(?: ago|{_BEFORE_OTHER_COMPARISON})", _parse_compared, "relative"),
         (rf"(?P<comparison>older|newer) (?:{COUNT} )?{UNIT}(?! (?:before|after|of))", _parse_compared, "relative"),
+        (rf"{_COMPARISON} {COUNT} (?!year){UNIT} old", _parse_compared, "relative"),  # in years it is somebody's age
         (rf"{COUNT} (?P<comparison>backwards) {UNIT} ago", _parse_compared, "relative"),
         (rf"{COUNT} {UNIT} (?P<comparison>backwards) ago", _parse_compared, "relative"),
         (rf"(?:between )?{_OTHER_COUNT} {COUNT} {UNIT} ago", _parse_range_ago, "relative"),

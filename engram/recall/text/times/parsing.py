@@ -40,24 +40,8 @@ _PAST_TENSE: Final = re.compile(
 )
 _DID: Final = re.compile(r"\bdid (?:i|we|you)\b")
 _HARMLESS: Final = frozenset(
-    {
-        OTHER_WORD,
-        PUNCTUATION,
-        ",",
-        "-",
-        "the",
-        "of",
-        "in",
-        "on",
-        "for",
-        "about",
-        "over",
-        "to",
-        "and",
-        "this",
-        "#1",
-        "full",
-    }
+    {OTHER_WORD, PUNCTUATION, ",", "-", "#1"}
+    | {"the", "of", "in", "on", "for", "about", "over", "to", "and", "this", "full", "old"}
 )
 """Any other meaning outside the periods may be a part of a time that was not understood."""
 

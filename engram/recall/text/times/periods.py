@@ -201,8 +201,9 @@ def read_bare_part(meanings: str, position: int, whole: Period) -> Period | None
     for pattern, take in _BARE_PARTS:
         if take not in {_take_week, _take_beside} and (match := pattern.match(meanings, position)):
             with suppress(ValueError, OverflowError):
-                days = take(match, whole.days)
-                return Period(position, match.end(), days, whole.mention._replace(recurs=False), is_plain=False)
+                days, core = take(match, whole.days), _find_core(match, whole.days)
+                mention = whole.mention._replace(recurs=False)
+                return Period(position, match.end(), days, mention, is_plain=False, core=core)
     return None
 
 
