@@ -88,6 +88,7 @@ def read(question: str, zone=UTC) -> tuple[str, bool]:
         ("older than 10 days but no older than a month", "11-14..12-04"),
         ("in October except the first week", "10-08..10-31"),
         ("notes at most 30 days old", "11-14..12-14"),
+        ("di ieri e dell'altro ieri", "12-13, 12-12"),
         ("in 03/2026", "03-01..03-31"),
         ("from 4/25 to 5/2", "04-25..05-02"),
         ("What was I up to last week?", "12-07..12-13"),

@@ -298,7 +298,7 @@ ITALIAN: Final[Lexicon] = {
     "day": "giorno", "days": "giorni", "week": "settimana", "weeks": "settimane", "weekend": "weekend, fine settimana",
     "month": "mese", "months": "mesi", "quarter": "trimestre", "half": "semestre",
     "1th half": "prima metà", "2th half": "seconda metà", "year": "anno", "years": "anni",
-    "today": "oggi, stamattina", "yesterday": "ieri", "#2 days ago": "l'altro ieri, altroieri", "now": "ora, adesso",
+    "today": "oggi, stamattina", "yesterday": "ieri", "#2 days ago": "altro ieri, altroieri, ieri l'altro", "now": "ora, adesso",
     "this": "questo, questa, quest, questi",
     "last": "scorso, scorsa, passato, passata, ultimo, ultima", "past": "ultimi, ultime, scorsi, scorse",
     "last week": "la scorsa settimana, nella scorsa settimana", "last month": "lo scorso mese, nello scorso mese",
