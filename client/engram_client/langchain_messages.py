@@ -49,8 +49,16 @@ _REPLY_FIELDS: Final = ("content", "tool_calls", "thinking_blocks", "reasoning_i
 
 def encode_message(message: BaseMessage) -> list[Json]:
     """Return the engram message for one of LangChain, or several for a long one."""
-    value, text = mend_texts(message_to_dict(message)), mend_texts(str(message.text))
+    value, text = mend_texts(message_to_dict(message)), mend_texts(str(message.text) or _read_other_words(message))
     return to_engram_messages(FRAMEWORK, value, role=ROLES.get(message.type, "assistant"), text=text)
+
+
+def _read_other_words(message: BaseMessage) -> str:
+    """Return a refusal or a transcript, which LangChain does not count as text."""
+    extras = message.additional_kwargs
+    holders = [extras, extras.get("audio"), *_list_other_blocks(message)]
+    words = (each.get("refusal") or each.get("transcript") for each in holders if isinstance(each, dict))
+    return "\n".join(dict.fromkeys(each for each in words if isinstance(each, str)))
 
 
 def decode_entry(entry: HistoryEntry) -> BaseMessage:

@@ -159,7 +159,8 @@ def _estimate_tokens(entry: HistoryEntry) -> int:
 
 def _encode_message(message: ChatMessage) -> list[Json]:
     role = ROLES.get(message.role.value, "assistant")
-    return to_engram_messages(FRAMEWORK, message.model_dump(mode="json"), role=role, text=message.content or "")
+    text = message.content or str(message.additional_kwargs.get("refusal") or "")
+    return to_engram_messages(FRAMEWORK, message.model_dump(mode="json"), role=role, text=text)
 
 
 def _decode_entry(entry: HistoryEntry) -> ChatMessage:

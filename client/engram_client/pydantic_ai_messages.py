@@ -19,6 +19,7 @@ from pydantic_ai.messages import (
     ModelRequest,
     ModelResponse,
     RetryFeedbackPart,
+    SpeechPart,
     TextContent,
     TextPart,
     ThinkingPart,
@@ -39,7 +40,10 @@ from engram_client.wire import Role
 
 FRAMEWORK: Final = "pydantic_ai"
 
-CONVERSATION_PARTS: Final = (UserPromptPart, ToolReturnPart, RetryFeedbackPart)
+QUESTION_PARTS: Final = (UserPromptPart, SpeechPart)
+"""The parts of a request with the user's words."""
+
+CONVERSATION_PARTS: Final = (*QUESTION_PARTS, ToolReturnPart, RetryFeedbackPart)
 """The parts of a request that a prompt has. The others are instructions, or the framework's own state."""
 
 _ITEM_FIELD: Final = "pydantic_ai_item"
@@ -59,19 +63,20 @@ def encode_message(message: ModelMessage) -> list[Json]:
 def _infer_role(message: ModelMessage) -> Role:
     if isinstance(message, ModelResponse):
         return "assistant"
-    return "user" if any(isinstance(part, UserPromptPart) for part in message.parts) else "tool"
+    return "user" if any(isinstance(part, QUESTION_PARTS) for part in message.parts) else "tool"
 
 
 def _extract_texts(message: ModelMessage) -> Iterator[str]:
     """Yield the texts, without instructions and thoughts."""
     for part in message.parts:
-        if isinstance(part, TextPart):
+        if isinstance(part, TextPart | SpeechPart):
             yield part.content
         elif isinstance(part, ToolReturnPart):
             yield part.model_response_str()
         elif isinstance(part, UserPromptPart):
             pieces = [part.content] if isinstance(part.content, str) else part.content
-            yield from (piece for piece in pieces if isinstance(piece, str))
+            texts = (piece.content if isinstance(piece, TextContent) else piece for piece in pieces)
+            yield from (text for text in texts if isinstance(text, str))
 
 
 def decode_entry(entry: HistoryEntry) -> ModelMessage:
@@ -122,7 +127,7 @@ def describe_line(message: ModelMessage, as_stored: Callable[[str], str]) -> Lin
             return describe_step("call", (call.tool_call_id for call in message.tool_calls))
         return describe_words("answer", "".join(_extract_texts(message)), as_stored)
     part = message.parts[-1]
-    if isinstance(part, UserPromptPart):
+    if isinstance(part, QUESTION_PARTS):
         return describe_words("question", "".join(_extract_texts(message)), as_stored)
     return describe_step("result", [getattr(part, "tool_call_id", None)])
 
@@ -173,7 +178,7 @@ def _build_call_fields(reply: ModelResponse) -> Json:
 
 
 def _build_thinking_fields(reply: ModelResponse) -> Json:
-    others = [part for part in reply.parts if not isinstance(part, TextPart | ToolCallPart)]
+    others = [part for part in reply.parts if not isinstance(part, TextPart | SpeechPart | ToolCallPart)]
     if not others:
         return {}
     parts = list(map(_drop_nulls, _dump(ModelResponse(others))["parts"]))

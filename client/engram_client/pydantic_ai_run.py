@@ -32,6 +32,7 @@ from engram_client.pydantic_ai_look_ups import offer_memory_tool
 from engram_client.pydantic_ai_messages import (
     CONVERSATION_PARTS,
     FRAMEWORK,
+    QUESTION_PARTS,
     TurnDecoder,
     decode_entry,
     describe_line,
@@ -209,7 +210,7 @@ def _is_request(message: ModelMessage) -> bool:
 
 
 def _has_question(message: ModelMessage) -> bool:
-    return any(isinstance(part, UserPromptPart) for part in message.parts)
+    return _is_request(message) and any(isinstance(part, QUESTION_PARTS) for part in message.parts)
 
 
 def _list_unanswered(messages: Sequence[ModelMessage]) -> list[ModelMessage]:

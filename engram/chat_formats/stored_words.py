@@ -6,6 +6,8 @@ Up to 0.8.0, the transcripts of parts and some other words were kept only in the
 import re
 from typing import Final
 
+import msgspec
+
 from engram.chat_formats.decoding import IdentifiedMessage, decode
 from engram.chat_formats.parse import parse_message
 from engram.chat_formats.render import StoredMessage, restore_original
@@ -30,6 +32,13 @@ def read_words_again(message: StoredMessage) -> str:
         return parse_message(sent).text if isinstance(sent, dict) else message.text
     except InvalidError:  # an import may have stored any JSON
         return message.text
+
+
+def has_unread_text(message: StoredMessage, text: str) -> bool:
+    """Return whether a message says `text`, but was stored with less. An adapter may have kept the words in a field of its own."""
+    if not message.text and msgspec.json.encode(text).decode() in (message.original or ""):
+        return True
+    return read_words_again(message) == text
 
 
 def lacks_words(message: IdentifiedMessage) -> bool:

@@ -88,3 +88,13 @@ async def test_messages_without_text_are_counted_once(http: ClientSession) -> No
     metrics = await (await http.get("/metrics")).text()
     assert 'engram_memory_messages_without_text_total{role="user"} 1' in metrics
     assert 'engram_memory_messages_without_text_total{role="assistant"} 1' in metrics
+
+
+async def test_a_refusal_that_an_adapter_now_reads_stays_a_duplicate(http: ClientSession, node: Node) -> None:
+    wrapped = {"role": "assistant", "content": None, "langchain": {"additional_kwargs": {"refusal": "Not that."}}}
+    await store_as_before(node, "m1", wrapped)
+
+    done = await post(http, URL, {"messages": [wrapped | {"id": "m1", "content": "Not that."}]})
+    other = await http.post(URL, json=wrapped | {"id": "m1", "content": "Not"})
+
+    assert (done["messages"][0]["status"], other.status) == ("duplicate", 409)

@@ -78,7 +78,8 @@ export class Converter {
   }
 
   #encodeReply(reply: any): ChatMessage[] {
-    const message = { role: "assistant", content: reply.text.trim() ? reply.text : null, data: { source_id: reply.id } };
+    const words = reply.text || readOtherWords(reply);
+    const message = { role: "assistant", content: words.trim() ? words : null, data: { source_id: reply.id } };
     const tool_calls = (reply.tool_calls ?? []).map((call: any) => buildToolCall(call.id, call.name, call.args));
     if (!tool_calls.length) return message.content ? [message] : [];
     this.#replies.set(tool_calls[0].id, reply);
@@ -144,6 +145,13 @@ function readBlock(block: any): string | Attachment {
   const url = image_url?.url ?? image_url ?? block.url ?? source.url ?? file.file_data ?? block.file_data;
   const filename = metadata?.filename ?? file.filename ?? block.filename ?? block.fileId ?? block.title;
   return { mediaType, filename, url, data: block.data ?? source.data };
+}
+
+/** Return a refusal or a transcript, which LangChain does not count as text. */
+function readOtherWords({ content, additional_kwargs }: any): string {
+  const holders = [additional_kwargs, additional_kwargs.audio, ...(Array.isArray(content) ? content : [])];
+  const words = holders.map((each) => each?.refusal ?? each?.transcript).filter((each) => typeof each === "string");
+  return [...new Set(words)].join("\n");
 }
 
 /** Return what a reply has besides its words and calls, for the node to count. */

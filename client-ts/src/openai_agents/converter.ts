@@ -108,6 +108,7 @@ function checkRequest({ conversationId, previousResponseId, tools }: any): void 
 /** The runner has turned the pictures and files of a tool into parts like those of a user. */
 function readPart(part: any): string | Attachment {
   if (typeof part === "string" || "text" in part) return part.text ?? part;
+  if (part.transcript?.trim()) return part.transcript;
   const source = part.image ?? part.file;
   const url = typeof source === "string" ? source : source?.url;
   const mediaType = "image" in part ? "image/*" : part.type === "audio" ? "audio/*" : "application/pdf";

@@ -168,3 +168,16 @@ test("what cannot work is refused with its remedy", async () => {
   assert.match(JSON.stringify(bodies), /Be kind/);
   assert.deepEqual(await stored(), ["user: Hi", "assistant: Hello."]);
 });
+
+test("a refusal and a transcript are stored as the reply's words", async () => {
+  const { chat, stored } = openChat();
+  const replies = [{ refusal: "Not that." }, { audio: { id: "audio_1", data: "AAAA", transcript: "In May." } }];
+  const { fetch } = recordRequests(() => ({
+    id: crypto.randomUUID(),
+    choices: [{ index: 0, finish_reason: "stop", message: { role: "assistant", content: null, ...replies.shift() } }],
+  }));
+  const model = new ChatOpenAI({ model: "gpt-audio", apiKey: "none", configuration: { fetch } });
+  const agent = createAgent({ model, middleware: withMemory(langchain, chat), checkpointer: new MemorySaver() });
+  for (const content of ["A?", "B?"]) await agent.invoke({ messages: [{ role: "user", content }] }, config);
+  assert.deepEqual(await stored(), ["user: A?", "assistant: Not that.", "user: B?", "assistant: In May."]);
+});

@@ -143,3 +143,11 @@ test("a handoff's filter, which the prompt undoes, is warned of", async () => {
   await run(createAgent({ handoffs: [handoff(createAgent({ name: "Refunds" }), { inputFilter })] }), "It is broken.");
   assert.match(warnings.join(), /inputFilter has no effect/);
 });
+
+test("a sound is stored and sent as its transcript", async () => {
+  const { createAgent, stored, bodies } = openApp("Noted.");
+  const content = [{ type: "audio", audio: "UklGRg==", format: "wav", transcript: "My boat is called Otter." }];
+  await run(createAgent(), [{ role: "user", content }]);
+  assert.deepEqual(await stored(), ["user: My boat is called Otter.", "assistant: Noted."]);
+  assert.match(JSON.stringify(bodies[0].input), /Otter/);
+});

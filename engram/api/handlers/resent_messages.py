@@ -6,7 +6,7 @@ The fold compares texts, and must judge alike in every version. So such a messag
 from collections.abc import Sequence
 
 from engram.api.request_context import RequestContext
-from engram.chat_formats.stored_words import may_have_unread_words, read_words_again
+from engram.chat_formats.stored_words import has_unread_text, may_have_unread_words
 from engram.commands import MessageDraft
 
 
@@ -22,6 +22,6 @@ async def take_stored_texts(context: RequestContext, drafts: Sequence[MessageDra
         if not may_have_unread_words(draft.original):
             return draft
         stored = await context.memory.message(session, draft.message_id)
-        return draft._replace(text=stored.text) if stored and read_words_again(stored) == draft.text else draft
+        return draft._replace(text=stored.text) if stored and has_unread_text(stored, draft.text) else draft
 
     return [await take_stored_text(draft) for draft in drafts]

@@ -165,3 +165,20 @@ async def test_a_history_processor_of_pydantic_ai_erases_nothing(client: AsyncEn
     assert prompts[-1] == [TURNS[3], REPLY, LONG_TEXT]
     assert [len(await load(session, latest=latest)) for latest in (None, 2, 0)] == [4, 2, 0]
     assert "".join([each.content async for each in session.messages() if each.role == "user"]) == "".join(turns)
+
+
+@pytest.mark.parametrize(
+    "reply",
+    [
+        AIMessage("", additional_kwargs={"refusal": "Not today."}),
+        AIMessage([{"type": "refusal", "refusal": "Not today."}]),
+        AIMessage("", additional_kwargs={"audio": {"id": "audio_1", "transcript": "Not today."}}),
+    ],
+)
+def test_langchains_refusals_and_transcripts_are_texts(session: Session, reply: AIMessage) -> None:
+    history = EngramChatMessageHistory(session)
+
+    history.add_messages([reply])
+
+    assert [message.content for message in session.messages()] == ["Not today."]
+    assert history.messages == [reply]

@@ -169,3 +169,11 @@ def test_a_long_message_comes_back_whole(session: Session) -> None:
     memory.put_messages(messages)
 
     assert (memory.get_all(), memory.get()) == (messages, make_messages(2))
+
+
+def test_a_refusal_is_the_text_of_its_message(session: Session) -> None:
+    refusal = ChatMessage(role="assistant", additional_kwargs={"refusal": "Not that."})
+
+    EngramMemory.from_defaults(session=session).put(refusal)
+
+    assert [message.content for message in session.messages()] == ["Not that."]

@@ -32,6 +32,7 @@ from pydantic_ai import (
 )
 from pydantic_ai.capabilities import Hooks, ProcessHistory
 from pydantic_ai.exceptions import SkipModelRequest
+from pydantic_ai.messages import SpeechPart, TextContent
 from pydantic_ai.models.anthropic import AnthropicModel
 from pydantic_ai.models.openai import OpenAIChatModel, OpenAIResponsesModel
 from pydantic_ai.providers.anthropic import AnthropicProvider
@@ -472,3 +473,23 @@ async def test_the_memory_tool_is_lax_beside_a_tool_that_the_framework_leaves_la
 
     function = model.requests[0]["tools"][0]["function"]
     assert (function.get("strict"), function["parameters"].get("required")) == (None, None)
+
+
+@pytest.mark.parametrize("is_saved", [True, False])
+async def test_a_voice_chat_goes_on_in_writing(is_saved, build, model, chat):
+    model.plan = plan_reads(0)
+    said = ["My boat is called Otter.", "A fine name.", "It is green.", "Noted."]
+    history = [
+        ModelRequest([SpeechPart(speaker="user", transcript=said[0])]),
+        ModelResponse([SpeechPart(speaker="assistant", transcript=said[1])]),
+        ModelRequest([UserPromptPart([TextContent(said[2])])]),
+        ModelResponse([TextPart(said[3])]),
+    ]
+    if is_saved:
+        await save(chat, history)
+
+    await build().run(TASK, message_history=history)
+
+    assert await list_texts(chat) == [*said, TASK, ANSWER]
+    assert await list_texts(chat, "user") == [said[0], said[2], TASK]
+    assert [model.texts[-1].count(text) for text in said] == [1, 1, 1, 1]
