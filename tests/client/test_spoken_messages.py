@@ -86,6 +86,7 @@ def test_a_call_with_tools_and_pictures_suits_every_api(sdks: Sdks, user: User, 
     call = {"type": "function_call", "name": "look_up", "arguments": "{}", "call_id": "call_1"}
     result = {"type": "function_call_output", "call_id": "call_1", "output": "serviced in May"}
     user.add_all([hear(sound("What is this?"), PICTURE, {"type": "input_text", "text": "Model 7"}, **mark(1))])
+    user.add_all([{"type": "mcp_list_tools", "server_label": "manuals", "tools": [], **mark(5)}])
     user.add_all([speak("One moment.", **mark(2)), RealtimeConversationItemFunctionCall(**call, **mark(3))])
     user.add_all([RealtimeConversationItemFunctionCallOutput(**result, **mark(4))])
 
@@ -93,7 +94,7 @@ def test_a_call_with_tools_and_pictures_suits_every_api(sdks: Sdks, user: User, 
 
     for words in ("What is this?\\nModel 7", "iVBORw0KGgoA", "One moment.", "look_up", "serviced in May"):
         assert [prompt.count(words) for prompt in prompts] == [1, 1, 1], words
-    assert not any(word in prompt for prompt in prompts for word in ("item_", "realtime", "audio"))
+    assert not any(word in prompt for prompt in prompts for word in ("item_", "realtime", "audio", "mcp"))
 
 
 @pytest.mark.parametrize("max_tokens", [120, 400, 1500])

@@ -4,7 +4,7 @@ from collections.abc import Callable, Sequence
 
 import msgspec
 
-from engram.chat_formats.anthropic_blocks import Block, is_realtime_item
+from engram.chat_formats.anthropic_blocks import Block
 from engram.chat_formats.decoding import decode
 from engram.chat_formats.parse import replace_text_with_placeholder
 from engram.chat_formats.render import Dialect, Message
@@ -22,7 +22,7 @@ def read_item(message: MessageRow, dialect: Dialect) -> Message:
     if dialect != "responses" or message.original is None:
         return {}
     decoded = decode(message)
-    return decoded.sent if decoded.is_item and not is_realtime_item(decoded.sent) else {}
+    return decoded.sent if decoded.is_item else {}
 
 
 def recover_words(message: MessageRow, count_tokens: Callable[[str], int]) -> MessageRow:
