@@ -150,9 +150,8 @@ def build_context_query(
     conversation = (*messages, *before)
     names_subject = _names_subject(text)
     is_search = is_keywords or (question_message is None and messages and not is_about_addressee(text))  # and no turn
-    turns = (
-        () if period.is_whole_question or (is_search and names_subject) else _collect_previous_turns(text, conversation)
-    )
+    stands_alone = period.is_whole_question or (is_search and names_subject)
+    turns = () if stands_alone else _collect_previous_turns(text, conversation)
     is_early = not (period.spans or period.looks_ahead or is_pleasantry(text)) and all(
         message.ordinal < EARLY_MESSAGES for message in conversation
     )
