@@ -4,12 +4,13 @@ Up to 0.8.0, the transcripts of parts and some other words were kept only in the
 """
 
 import re
-from typing import Final
+from collections.abc import Mapping
+from typing import Any, Final
 
 import msgspec
 
 from engram.chat_formats.decoding import IdentifiedMessage, decode
-from engram.chat_formats.parse import parse_message
+from engram.chat_formats.parse import is_transcribed, join_texts, parse_message
 from engram.chat_formats.render import StoredMessage, restore_original
 from engram.errors import InvalidError
 
@@ -32,6 +33,14 @@ def read_words_again(message: StoredMessage) -> str:
         return parse_message(sent).text if isinstance(sent, dict) else message.text
     except InvalidError:  # an import may have stored any JSON
         return message.text
+
+
+def read_typed_words(message: Mapping[str, Any]) -> str:
+    """Return the text of a valid message's content without its transcripts."""
+    content = message.get("content") or ""
+    if isinstance(content, str):
+        return content
+    return join_texts([part for part in content if not (isinstance(part, dict) and is_transcribed(part))], "content")
 
 
 def has_unread_text(message: StoredMessage, text: str) -> bool:

@@ -20,7 +20,7 @@ _HEADING: Final = re.compile(r"#+ .*|\*\*[^*\n]+\*\*:?")
 
 
 class Misreading(NamedTuple):
-    """A row of CSV as versions up to 0.8.0 stored it: they took every legacy encoding for Windows-1252."""
+    """A message as versions up to 0.8.0 stored it: they took every legacy encoding for Windows-1252, and read no transcripts."""
 
     session_id: str
     """Empty if the row names none."""

@@ -83,6 +83,23 @@ def test_a_file_that_was_stored_with_wrong_letters_is_not_doubled(run: Run, url:
 
 
 @pytest.mark.node
+@pytest.mark.parametrize("typed", [[], [{"type": "input_text", "text": "Listen:"}]])
+def test_a_voice_chat_that_was_stored_without_its_transcripts_is_not_doubled(run: Run, url: str, typed) -> None:
+    def import_chat(field: str):
+        spoken = {"role": "user", "content": [*typed, {"type": "input_audio", field: "My boiler leaks."}]}
+        Path("a.json").write_text(json.dumps([{"role": "user", "content": "Hello"}, spoken]))
+        return run("import", "--url", url, "--user", "ann", "a.json")
+
+    import_chat("unread")  # as 0.8.0 read it
+    before = list_texts(run, url)
+
+    result = import_chat("transcript")
+
+    assert "left out (1): messages that an earlier import stored differently" in result.err
+    assert list_texts(run, url) == before
+
+
+@pytest.mark.node
 def test_an_account_adds_to_the_chats_of_its_user_and_not_to_those_of_another(run: Run, url: str) -> None:
     Path("chat.json").write_text(json.dumps({**CHAT, "messages": [build_message(1, "Bob", "Earlier")]}))
     run("import", "--url", url, "--user", "ann", "chat.json")
