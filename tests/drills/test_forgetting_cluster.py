@@ -64,10 +64,8 @@ async def test_a_deleted_session_is_in_no_file_of_any_node(tmp_path: Path) -> No
         for node_id in cluster.ports:
             await wait_for_marker(cluster, node_id, doomed.marker, set())
 
-        assert all(
-            find_marker_locations(cluster.nodes[node_id].data, survivor.marker) >= {"raft", "lancedb"}
-            for node_id in cluster.ports
-        )
+        for node_id in cluster.ports:  # LanceDB may erase one session before it has written the other
+            await wait_for_marker(cluster, node_id, survivor.marker, None)
         assert all(doomed.marker not in node.log for node in cluster.nodes.values())
 
 
