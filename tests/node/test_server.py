@@ -104,6 +104,7 @@ PASSING = {
     "engram_spans_dropped_total",
     "engram_fronts",
     "engram_process_failures_total",  # test_child_processes.py
+    "engram_memory_messages_without_text_total",  # api/test_earlier_texts.py
     "engram_recall_model_passes_total",  # test_recall_model_passes.py
     "engram_recall_vectors_pending",  # test_recall_model_node.py
     "engram_redis_sessions_total",  # projections/redis/test_batches.py
