@@ -35,7 +35,7 @@ _OPPOSITES: Final = {
     "before": "since",
     "after": "until",
 }
-_DASHES: Final = "-~\u2013\u2014"
+_SIGN_MEANINGS: Final = dict.fromkeys("-~\u2013\u2014", "-") | dict.fromkeys("&+", "and")
 
 _TOKEN: Final = re.compile(
     r"""(?P<date>(?<![\w.,/])(?:\d{4}[-/.]\d\d?[-/.]\d\d?|\d\d?(?P<mark>[-/.])\d\d?(?P=mark)(?:\d{4}|\d\d)|\d\d?[/.]\d{4}|\d\d?/\d\d?|\d\d?\.\d\d?\.)(?![\d/]))
@@ -81,9 +81,10 @@ class _Dictionary(NamedTuple):
 
 def list_readings(text: str) -> Iterator[Reading]:
     """Yield a lower-case text in each language in which it may name a time."""
-    words = set(map(_normalize, _WORD.findall(text)))
+    written_words = _WORD.findall(text)
+    words = set(map(_normalize, written_words))
     has_digit = _DATE_DIGITS.search(text) is not None
-    detected = detect_language(_WORD.findall(text), 1) if has_digit else ENGLISH
+    detected = detect_language(written_words, 1) if has_digit else ENGLISH
     matches: list[re.Match[str]] = []
     for language, dictionary in _DICTIONARIES.items():
         anchors = dictionary.anchors & words
@@ -150,7 +151,7 @@ def _classify(match: re.Match[str], *, has_decimal_comma: bool) -> str:
         return match[0]
     if match.lastgroup:
         return OTHER_WORD
-    return "-" if match[0] in _DASHES else "and" if match[0] in "&+" else PUNCTUATION
+    return _SIGN_MEANINGS.get(match[0], PUNCTUATION)
 
 
 def _normalize(word: str) -> str:
