@@ -35,7 +35,7 @@ def read_words_again(message: StoredMessage) -> str:
         return message.text
 
 
-def read_typed_words(message: Mapping[str, Any]) -> str:
+def read_text_without_transcripts(message: Mapping[str, Any]) -> str:
     """Return the text of a valid message's content without its transcripts."""
     content = message.get("content") or ""
     if isinstance(content, str):

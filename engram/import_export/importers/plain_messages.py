@@ -17,7 +17,7 @@ import msgspec
 from engram.chat_formats.compare import DEPTH_MAX
 from engram.chat_formats.links import LINK_FIELD
 from engram.chat_formats.parse import ParsedMessage, parse_message
-from engram.chat_formats.stored_words import may_have_unread_words, read_typed_words
+from engram.chat_formats.stored_words import may_have_unread_words, read_text_without_transcripts
 from engram.errors import CorruptionError, InvalidError
 from engram.import_export.import_choices import ColumnUse
 from engram.import_export.importers import quoting, telegram
@@ -485,8 +485,8 @@ def _convert_message(
     if isinstance(ids := record.get(IDS_KEY), tuple):
         row_id, content_id, former_id = ids[0], ids[1], ids[2] or former_id
     misreading = record.get(MISREADING_KEY)
-    if may_have_unread_words(former.original) and (typed := read_typed_words(plain)) != former.text:
-        misreading = "", (id_or_hash(source_id, position, parsed.role, typed),), typed
+    if may_have_unread_words(former.original) and (old_text := read_text_without_transcripts(plain)) != former.text:
+        misreading = "", (id_or_hash(source_id, position, parsed.role, old_text),), old_text
     name = sanitize_text(inner.get("name"))
     sender_name = "" if name else sanitize_text(_find_sender_name(record, parsed.role))
     return ForeignMessage(
