@@ -79,7 +79,8 @@ async def run(config: Config, options: AddOptions, out: TextIO, progress: Progre
         ConfigError: An argument cannot be used.
         RemoteError: The node is unreachable, or refuses for a reason that is not one file's.
     """
-    field, owner_id = "agent_id" if options.user_id is None else "user_id", options.owner_id
+    field = "agent_id" if options.user_id is None else "user_id"
+    owner_id = options.owner_id
     try:
         owner = {field: check_id(f"--{field.removesuffix('_id')}", owner_id)}
     except InvalidError as error:
