@@ -5,7 +5,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from engram_client import Engram, Session
+from engram_client import Engram, Session, User
 from tests.fake_note_taker import FakeNoteTaker
 from tests.server_process import ServerProcess, find_free_port
 
@@ -58,3 +58,8 @@ def session_id() -> str:
 @pytest.fixture
 def session(engram: Engram, session_id: str) -> Session:
     return engram.session(session_id)
+
+
+@pytest.fixture
+def user(engram: Engram, session_id: str) -> User:
+    return engram.user(session_id)

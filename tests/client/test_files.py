@@ -24,11 +24,6 @@ KEY = "ghp_" + "x7Kq2mPz9RvT4bNw8LcY3hJd"
 
 
 @pytest.fixture
-def user(engram: Engram, session_id: str) -> User:
-    return engram.user(session_id)
-
-
-@pytest.fixture
 def wire() -> Faulty:
     return Faulty(httpx2.HTTPTransport(), [])
 

@@ -23,11 +23,6 @@ def sdks() -> Iterator[Sdks]:
         yield clients
 
 
-@pytest.fixture
-def user(engram: Engram, session_id: str) -> User:
-    return engram.user(session_id)
-
-
 def think(request: Any, block: dict[str, Any]) -> dict[str, Any]:
     """Return Claude's reply to a request."""
     thinking = {

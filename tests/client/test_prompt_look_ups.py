@@ -17,11 +17,6 @@ STRICT = {"recall": "strict"}
 MAY = datetime(2026, 5, 1, 22, tzinfo=UTC)
 
 
-@pytest.fixture
-def user(engram: Engram, session_id: str) -> User:
-    return engram.user(session_id)
-
-
 def tell(user: User, *texts: str, day: int = 0, agent_id: str | None = None) -> Session:
     chat = user.session(f"{user.user_id}-day-{day}", agent_id=agent_id)
     timestamp = (MAY + timedelta(day)).isoformat()

@@ -16,11 +16,6 @@ BOILER = "The boiler was serviced on 4 March by Halvorsen Heating, who charged 1
 FOLLOW_UPS = ("Translate it into French, please.", "Now format that as a printable checklist.")
 
 
-@pytest.fixture
-def user(engram: Engram, session_id: str) -> User:
-    return engram.user(session_id)
-
-
 def tell(user: User, text: str, *, private: bool = False) -> None:
     user.session(f"{user.user_id}: {text[:12]}").add(text, private=private)
 

@@ -7,7 +7,7 @@ from itertools import pairwise
 
 import pytest
 
-from engram_client import Engram, InvalidError, Prompt, Session, User
+from engram_client import InvalidError, Prompt, Session, User
 from tests.chat_apis.rules import check_thinking
 from tests.client.agent_runs import read_page, write_page, write_reads, write_step
 from tests.client.prompts import FORMATS, add_history, is_extension
@@ -16,11 +16,6 @@ TASK = "Check the ledger. Do not touch payroll.csv."
 PLAN = "My plan: run the backfill once, " + "read each page and compare it with the bank, " * 3 + "and then report."
 GAP = "[… messages left out …]"
 PAUSE = [("assistant", "I have paused."), ("user", "continue")]
-
-
-@pytest.fixture
-def user(engram: Engram, session_id: str) -> User:
-    return engram.user(session_id)
 
 
 @pytest.fixture

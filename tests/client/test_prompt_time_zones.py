@@ -13,11 +13,6 @@ FALL = "Dad fell in the bathroom."
 QUESTION = "When was Dad in the bathroom?"
 
 
-@pytest.fixture
-def user(engram: Engram, session_id: str) -> User:
-    return engram.user(session_id)
-
-
 def say(user: User, text: str, timestamp: str | None = None, role: str = "user", **owner: str) -> Session:
     chat = user.session(uuid4().hex, **owner)
     chat.add_all([{"role": role, "content": text, "timestamp": timestamp}])

@@ -14,11 +14,6 @@ from tests.server_process import ServerProcess, find_free_port
 MARK = "[… messages left out …]"
 
 
-@pytest.fixture
-def user(engram: Engram, session_id: str) -> User:
-    return engram.user(session_id)
-
-
 def dictate(count: int, words: int = 0) -> list[tuple[str, str]]:
     answer = ("assistant", f"Got it{' well' * words}.")
     return [message for number in range(count) for message in (("user", f"Receipt {number} is paid."), answer)]

@@ -12,7 +12,7 @@ from openai.types.realtime import (
     RealtimeConversationItemUserMessage,
 )
 
-from engram_client import Engram, User
+from engram_client import User
 from tests.chat_apis.sdks import Sdks, count_text_tokens
 from tests.chat_apis.server import ModelServer
 from tests.chat_formats.sdk_messages import MESSAGE_TYPES, WORDS, list_examples
@@ -37,11 +37,6 @@ EXAMPLES = [
 def sdks() -> Iterator[Sdks]:
     with ModelServer() as server, Sdks(server.url) as clients:
         yield clients
-
-
-@pytest.fixture
-def user(engram: Engram, session_id: str) -> User:
-    return engram.user(session_id)
 
 
 def hear(*parts: dict, **fields: Any) -> RealtimeConversationItemUserMessage:
