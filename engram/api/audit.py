@@ -52,9 +52,10 @@ _encode = msgspec.json.Encoder().encode
 
 
 class AuditLog:
-    """Writes the audit files into a folder."""
+    """Writes the audit files into a folder, and removes the old ones by `expiry_clock`; None: another process does that."""
 
-    def __init__(self, folder: Path, clock: Clock) -> None:
+    def __init__(self, folder: Path, clock: Clock, expiry_clock: Clock | None = None) -> None:
+        self._expiry_clock = expiry_clock
         self._folder = folder
         self._clock = clock
         self._buffered_by_day: defaultdict[date, list[bytes]] = defaultdict(list)
@@ -95,7 +96,7 @@ class AuditLog:
             await self._flush()
 
     async def _flush(self) -> None:
-        today = _utc_date(self._clock.now_ms())
+        today = _utc_date(0 if self._expiry_clock is None else self._expiry_clock.now_ms())
         error_text = ""
         try:
             if self._cleaned_on != today:
@@ -124,7 +125,7 @@ def _utc_date(at_ms: int) -> date:
 
 
 def _remove_expired_files(folder: Path, today: date) -> None:
-    """Create the folder, and remove files that are older than DAYS."""
+    """Create the folder, and remove files that are older than RETENTION_DAYS."""
     folder.mkdir(parents=True, exist_ok=True)
     oldest_name = f"{today - timedelta(days=RETENTION_DAYS)}.jsonl"
     for path in folder.glob("????-??-??.jsonl"):

@@ -12,6 +12,19 @@ RoleName = Literal["Leader", "Follower", "Candidate", "Learner"]
 """A pre-candidate is a candidate; a node without a vote, or in no cluster yet, is a learner."""
 
 
+class VoterClocks(NamedTuple):
+    """What a node knows of the clocks of its cluster's voters."""
+
+    voter_count: int
+    ahead_ms: Sequence[int]
+    """How far each known clock is ahead of this node's, which is among them if the node votes; 0: they agree."""
+
+    @property
+    def majority(self) -> int:
+        """The smallest number of voters that is more than half."""
+        return self.voter_count // 2 + 1
+
+
 class StateDigest(NamedTuple):
     """Digest of the state that a node built from the log up to an index."""
 

@@ -58,9 +58,11 @@ class VersionExpiryWorker:
 
     async def expire_batch(self, log: RewritableLog) -> int:
         """Expire some versions, and return their number. Nothing else may rewrite the log meanwhile."""
-        await self._store.limit_replacement_times()
+        now_ms = self._clock.now_ms()
+        before_ms = now_ms - self._age_ms
+        await self._store.limit_replacement_times(now_ms, before_ms)
         versions = await self._store.run_query(
-            partial(old_versions.find_expired, before_ms=self._clock.now_ms() - self._age_ms, limit=BATCH_VERSIONS)
+            partial(old_versions.find_expired, before_ms=before_ms, limit=BATCH_VERSIONS)
         )
         if versions:
             names_by_index: dict[int, set[str]] = {}

@@ -3,7 +3,7 @@
 A pass first finds the horizon: the last entry such that it and all before it are older than HISTORY_DAYS. Then it reduces the log
 up to there. It stores no progress: entries that are reduced already stay as they are, and an interrupted pass starts again.
 
-A pass runs at the start and then periodically, by the node's own clock, on entries that a snapshot covers. It removes
+A pass runs at the start and then periodically, by the expiry clock, on entries that a snapshot covers. It removes
 events without effect, replaced vectors, and the reasons of failures that later succeeded. For the reduced period, a
 rebuilt node has other digests. The log's file shrinks at the next start, if it is mostly empty and its content is small
 enough to copy.
@@ -91,15 +91,19 @@ class RetentionWorker:
         now_ms = self._clock.now_ms()
         cutoff_ms = now_ms - self._history_ms
         limit_index = min(self._log.status().base_index, self._store.applied_index)
-        after = self._horizon_index
+        after, is_after_future = self._horizon_index, False
         while entries := await self._read_entries(after, limit_index):
             started_s = self._clock.monotonic_s()
             for entry in entries:
                 at_ms = max((event.at_ms for event in entry.events), default=0)
                 if cutoff_ms <= at_ms <= now_ms:
                     return self._horizon_index
-                if at_ms <= now_ms:  # else a clock was ahead: the entry is as old as the next one
-                    self._horizon_index = entry.log_index
+                # An entry from the future is as old as the next one that a corrected clock stamped. An empty or an imported
+                # entry proves nothing: the clock that is read here may be behind.
+                if at_ms > now_ms:
+                    is_after_future = True
+                elif not is_after_future or any(event.clock_back for event in entry.events):
+                    self._horizon_index, is_after_future = entry.log_index, False
             after = entries[-1].log_index
             await self._throttle(started_s)
         return self._horizon_index

@@ -11,8 +11,10 @@ import pytest
 
 from engram.api.audit import AuditLog
 from engram.api.auth.rights import OPEN_ACCESS
+from engram.util.clock import DAY_MS
 from tests.api.auth.keyed import KeyedClient
-from tests.api.node import Node, StoppedClock
+from tests.api.node import NOW_MS, Node, StoppedClock
+from tests.workers.test_expiry_clock import SettableClock
 
 MESSAGE = {"role": "user", "content": "a secret of ann"}
 
@@ -89,11 +91,11 @@ async def test_a_batch_of_documents_is_recorded_since_it_may_read(
     ]
 
 
-async def test_files_are_kept_for_90_days(tmp_path: Path) -> None:
+async def test_files_are_kept_for_90_days_of_the_expiry_clock(tmp_path: Path) -> None:
     for name in ("2026-01-30.jsonl", "2026-01-31.jsonl", "notes.txt"):
         (tmp_path / name).touch()
 
-    await written(AuditLog(tmp_path, StoppedClock()))
+    await written(AuditLog(tmp_path, SettableClock(NOW_MS + 60 * DAY_MS), StoppedClock()))
 
     assert names(tmp_path) == ["2026-01-31.jsonl", "notes.txt"]
 

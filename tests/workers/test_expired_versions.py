@@ -99,6 +99,13 @@ async def test_a_clock_that_was_ahead_does_not_keep_a_version(store) -> None:
     assert await expire(store, log, 36) == ["", "a2", "b1"]
 
 
+async def test_a_clock_that_was_behind_does_not_age_earlier_versions(store) -> None:
+    log = await fold(store, [put("a", "a1", 99), put("a", "a2", 100), put("b", "b1", 40, clock_back=True)])
+
+    assert [await expire(store, log, day) for day in (40, 101)] == [["a1", "a2", "b1"]] * 2
+    assert await expire(store, log, 131) == ["", "a2", "b1"]
+
+
 @pytest.mark.parametrize(
     "deletion",
     [

@@ -1,4 +1,4 @@
-"""Nothing expires by a clock that has jumped far ahead, until it is confirmed."""
+"""Nothing expires by a clock that other members contradict, or that has jumped far ahead and is not confirmed."""
 
 import asyncio
 from functools import partial
@@ -7,9 +7,10 @@ from pathlib import Path
 import httpx2
 import pytest
 
+from engram.log.status import VoterClocks
 from engram.util.clock import DAY_MS
 from engram.workers.expired_records import IDLE_S
-from engram.workers.expiry_clock import JUMP_DAYS_MAX, ExpiryClock
+from engram.workers.expiry_clock import JUMP_DAYS_MAX, ExpiryClock, find_stamp_offset_ms
 from tests.api.node import NOW_MS
 from tests.cluster.waiting import WaitTimeoutError, wait_until
 from tests.server_process import ServerProcess, find_free_port
@@ -62,6 +63,76 @@ def test_a_clock_that_is_corrected_is_followed_again(tmp_path: Path) -> None:
     assert times == [NOW_MS, NOW_MS, 0, NOW_MS + DAY_MS]
 
 
+def voter_clocks(voter_count: int, *ahead_days: int) -> VoterClocks:
+    return VoterClocks(voter_count, [days * DAY_MS for days in ahead_days])
+
+
+@pytest.mark.parametrize(
+    ("voter_count", "ahead_days", "expiry_days", "stamp_days"),
+    [
+        (1, [0], 0, 0),
+        (3, [0, 0, 0], 0, 0),
+        (3, [0, -60, -60], -60, 0),
+        (3, [0, 60, 60], 0, 60),
+        (3, [0, 0, -60], 0, 0),
+        (3, [0, 0, 60], 0, 0),
+        (3, [0, -60], -60, 0),
+        (3, [0, 60], 0, 60),
+        (5, [0, 0, -60], -60, 0),
+        (5, [0, 0, 60, 60, 60], 0, 60),
+        (4, [0, 0, -60, -60], -60, 0),
+    ],
+)
+def test_data_expires_by_the_earlier_time_and_is_stamped_with_the_later(
+    tmp_path: Path, voter_count: int, ahead_days: list[int], expiry_days: int, stamp_days: int
+) -> None:
+    clocks = voter_clocks(voter_count, *ahead_days)
+    clock = ExpiryClock(SettableClock(), tmp_path, NOW_MS, lambda: clocks)
+
+    assert clock.now_ms() == NOW_MS + expiry_days * DAY_MS
+    assert ("60 days, 0:00:00 ahead of another member's" in clock.explain_delay()) == bool(expiry_days)
+    assert find_stamp_offset_ms(clocks, log_ahead_ms=YEAR_MS) == stamp_days * DAY_MS
+
+
+def test_until_clocks_are_compared_no_stamp_is_before_the_time_of_the_log() -> None:
+    assert [find_stamp_offset_ms(voter_clocks(3, 0), ahead_ms) for ahead_ms in (YEAR_MS, -YEAR_MS)] == [YEAR_MS, 0]
+
+
+def test_without_a_majority_the_time_stands_still(tmp_path: Path) -> None:
+    system, clocks = SettableClock(), voter_clocks(3, 0)
+    clock = ExpiryClock(system, tmp_path, NOW_MS, lambda: clocks)
+    at_start_ms = clock.now_ms()
+    clocks = voter_clocks(3, 0, 0)
+    compared_ms = clock.now_ms()
+
+    clocks = voter_clocks(3, 0)
+    system.wall_ms += 60 * DAY_MS
+
+    assert (at_start_ms, compared_ms, clock.now_ms()) == (0, NOW_MS, NOW_MS)
+    assert "not been compared" in clock.explain_delay()
+
+
+@pytest.mark.parametrize(("own_days", "ahead_days"), [(0, [0, -100]), (-100, [0, 100]), (-100, [0, 100, 100])])
+def test_the_correction_of_one_clock_is_no_jump(tmp_path: Path, own_days: int, ahead_days: list[int]) -> None:
+    now_ms = NOW_MS + YEAR_MS
+    system, clocks = SettableClock(now_ms + own_days * DAY_MS), voter_clocks(3, *ahead_days)
+    clock = ExpiryClock(system, tmp_path, now_ms, lambda: clocks)
+    assert clock.now_ms() == now_ms - 100 * DAY_MS
+
+    system.wall_ms, clocks = now_ms, voter_clocks(3, 0, 0)
+
+    assert (clock.now_ms(), clock.explain_delay()) == (now_ms, "")
+
+
+async def test_a_confirmation_does_not_overrule_the_other_members(tmp_path: Path) -> None:
+    system, clocks = SettableClock(NOW_MS + YEAR_MS), voter_clocks(3, 0, -365)
+    clock = await asyncio.to_thread(ExpiryClock, system, tmp_path, NOW_MS, lambda: clocks)
+
+    await clock.confirm()
+
+    assert clock.now_ms() == NOW_MS
+
+
 async def test_a_restart_does_not_end_the_pause_but_a_confirmation_does(tmp_path: Path) -> None:
     system = SettableClock(NOW_MS + YEAR_MS)
     start = partial(asyncio.to_thread, ExpiryClock, system, tmp_path)
@@ -86,7 +157,9 @@ async def test_a_node_keeps_expired_documents_until_its_clock_is_confirmed(tmp_p
             return b"RecordDeleted" in http.get("/events").content
 
         http.put("/documents/a/b", json={"value": {"text": "brief"}, "expires_in_s": 0.001}).raise_for_status()
+        http.put("/documents/a/c", json={"value": {}, "expires_in_s": 0.001}).raise_for_status()
         [status] = [each for each in http.get("/ready").json()["dependencies"] if each["name"] == "clock"]
+        http.put("/documents/a/c", json={"value": {"text": "written again"}}).raise_for_status()
         with pytest.raises(WaitTimeoutError):
             await wait_until(is_erased, "it is erased", within_s=IDLE_S + 1)
         http.post("/admin/clock").raise_for_status()

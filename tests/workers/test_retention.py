@@ -198,8 +198,11 @@ async def test_dry_run_counts_and_changes_nothing(store: PrimaryStore) -> None:
 
 
 def dated(*days: int) -> History:
-    """Return a repetition a day: each but the first can go once it is old enough."""
-    return [appended("m1", at_ms=day * DAY_MS) for day in days]
+    """Return a repetition a day: each but the first can go once it is old enough. A negative day is that of an import."""
+    return [
+        replace(appended("m1", at_ms=max(0, day) * DAY_MS), clock_back=0 <= day < max(days[: position + 1]))
+        for position, day in enumerate(days)
+    ]
 
 
 @pytest.mark.parametrize(
@@ -212,6 +215,7 @@ def dated(*days: int) -> History:
         ([0, 0, 9, 0], None, 2),
         ([0, 0, 99, 0], None, 4),
         ([0, 0, 0, 99], None, 3),
+        ([0, 0, 99, -1], None, 2),
     ],
 )
 async def test_only_what_is_history_and_older_than_the_days_is_reduced(

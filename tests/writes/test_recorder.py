@@ -7,11 +7,19 @@ from itertools import zip_longest
 import pytest
 from msgspec.structs import replace
 
-from engram.errors import HandingOverError, NoLeaderError, NotLeaderError, OverloadedError, TimedOutError
-from engram.events import Event, FactPinned, decode
+from engram.errors import (
+    DeletedMeanwhileError,
+    HandingOverError,
+    NoLeaderError,
+    NotLeaderError,
+    OverloadedError,
+    TimedOutError,
+)
+from engram.events import Event, FactPinned, SessionDeleted, decode
 from engram.log.request_batching import LogPosition
 from engram.projections.deletion_fence import DeletionFence
 from engram.projections.state_machine.state import Outcome, Verdict
+from engram.util.clock import DAY_MS
 from engram.writes.recorder import Recorder
 from tests.deadlines import DEADLINE_S
 
@@ -217,6 +225,21 @@ async def test_events_are_flagged_when_the_log_is_ahead_of_the_clock(caplog: pyt
     assert [record.getMessage() for record in caplog.records] == [
         "the log has a later time than the clock: a clock was ahead, or this one is behind"
     ]
+
+
+async def test_a_leader_whose_clock_is_behind_stamps_and_fences_by_the_time_of_the_others() -> None:
+    log, clock, behind_ms = OneNodeLog(), StoppedClock(NOW_MS - DAY_MS), DAY_MS
+    recording = Recorder(
+        log, FixedVerdicts([ACCEPTED]), clock, fence=DeletionFence(), last_at_ms=lambda: NOW_MS, timeout_s=DEADLINE_S,
+        find_clock_offset_ms=lambda: behind_ms,
+    )  # fmt: skip
+    await recording.record([SessionDeleted(session_id="s1", at_ms=recording.next_timestamp_ms())])
+
+    await recording.record([EVENT], began_ms=clock.time_ms)
+    with pytest.raises(DeletedMeanwhileError):
+        await recording.record([EVENT], began_ms=clock.time_ms - 5_000)
+
+    assert decode(log.entries[0]) == [SessionDeleted(session_id="s1", at_ms=NOW_MS)]
 
 
 async def test_imported_events_have_no_clock_back_flag() -> None:

@@ -63,11 +63,10 @@ def projections_status(
     return DependencyStatus("projections", ready=is_current, detail=f"{format_count(lag, 'entry')} behind")
 
 
-def clock_status(clock_skew_ms: int, jump_days: int = 0) -> DependencyStatus:
-    """Return whether the clock has jumped ahead, or the log has a later time: one of the two clocks that were read is wrong."""
-    if jump_days:
-        detail = f"it has jumped {jump_days} days ahead, so expiry is paused: correct it, or confirm it with POST /admin/clock"
-        return DependencyStatus("clock", ready=False, detail=detail, required=False)
+def clock_status(clock_skew_ms: int, expiry_delay: str = "") -> DependencyStatus:
+    """Return why expiry does not follow the clock, or whether the log has a later time: then one of two clocks is wrong."""
+    if expiry_delay:
+        return DependencyStatus("clock", ready=False, detail=expiry_delay, required=False)
     detail = "not behind the log"
     if clock_skew_ms:
         skew = timedelta(seconds=round(clock_skew_ms / 1000))

@@ -247,7 +247,8 @@ class TenantDocuments(TenantRecords):
             return {}
         for put in puts:
             self._check_namespace_owner(labels, put.owner, session)
-        now_ms, keys = await self.now_ms(), [put.draft.key for put in puts]
+        clock = self._services.expiry_clock or self._services.clock
+        now_ms, keys = clock.now_ms(), [put.draft.key for put in puts]
         rows = {key: await self._reads.record_row(session.session_key, record_name("", key)) for key in keys}
         expired = {row.name: row.log_index for row in rows.values() if row is not None and row.is_expired(now_ms)}
         if expired:  # this entry does not complete the request

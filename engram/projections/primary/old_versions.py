@@ -15,6 +15,9 @@ _SET: Final = """
 UPDATE traces SET replaced_at_ms = ?4, value_bytes = ?5 WHERE session_key = ?1 AND subject = ?2 AND log_index = ?3
 """
 
+_LAST_TURN: Final = "SELECT at_ms FROM turns WHERE log_index = (SELECT max(log_index) FROM turns)"
+_LIMIT_TIMES: Final = "UPDATE traces SET replaced_at_ms = ? WHERE value_bytes > 0 AND replaced_at_ms > ?"
+
 _EXPIRED: Final = """
 SELECT t.session_key, subject, log_index, tenant, session_id
 FROM traces t INDEXED BY traces_old_versions CROSS JOIN sessions s ON s.session_key = t.session_key
@@ -53,9 +56,14 @@ def save(connection: Connection, versions: Sequence[ReplacedVersion]) -> None:
     update_or_delete_rows(connection, _SET, versions)
 
 
-def limit_times(connection: Connection, now_ms: int) -> None:
-    """Let versions that were replaced after `now_ms`, by a clock that was ahead, age from now on."""
-    connection.execute("UPDATE traces SET replaced_at_ms = ?1 WHERE value_bytes > 0 AND replaced_at_ms > ?1", (now_ms,))
+def limit_times(connection: Connection, now_ms: int, before_ms: int) -> None:
+    """Date the versions that were replaced after `now_ms` to when the log's time last went back, if that was before `before_ms`.
+
+    A clock may have been ahead, or the one that turned the time back may be behind. In both cases they are old enough only then.
+    """
+    row = connection.execute(_LAST_TURN).fetchone()
+    if row is not None and row[0] < before_ms:
+        connection.execute(_LIMIT_TIMES, (row[0], now_ms))
 
 
 def find_expired(connection: Connection, before_ms: int, limit: int) -> list[ExpiredVersion]:
