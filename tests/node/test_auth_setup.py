@@ -48,7 +48,7 @@ async def test_exposed_raft_port_with_keys_logs_a_warning(
     clock = SystemClock()
     async with open_node_storage(config, clock=clock, metrics=Metrics(version="0")) as storage:
         changed_config = replace(config, raft_bind=bind, raft_tls=tls)
-        auth = await asyncio.to_thread(AuthSetup, changed_config, storage, clock)
+        auth = await asyncio.to_thread(AuthSetup, changed_config, storage, clock, clock)
         async with asyncio.TaskGroup() as group:
             running = group.create_task(auth.run())
             for _ in range(5):
@@ -72,10 +72,10 @@ async def test_key_use_is_recorded_once_a_day_from_any_node(
     monkeypatch.setattr(admission_module, "KEY_USAGE_INTERVAL_S", 0.001)
     config, clock = Config.from_env({"ENGRAM_DATA_DIR": str(tmp_path / "data")}), SystemClock()
     async with open_node_storage(config, clock=clock, metrics=Metrics(version="0")) as storage:
-        leading = await asyncio.to_thread(AuthSetup, config, storage, clock)
+        leading = await asyncio.to_thread(AuthSetup, config, storage, clock, clock)
         cluster = FakeCluster()
         cluster.leader_id, cluster.leader = 2, leading.wrap_peer_handler(handle_client_request)
-        following = await asyncio.to_thread(AuthSetup, config, replace(storage, cluster=cluster), clock)
+        following = await asyncio.to_thread(AuthSetup, config, replace(storage, cluster=cluster), clock, clock)
         text, credential = generate_key()
         key_event = KeyMade(session_id="", at_ms=clock.now_ms(), name="a key", rights=["read"], **credential._asdict())
         await storage.recorder.record([key_event])
