@@ -16,14 +16,16 @@ from engram.api.http.times import parse_time, parse_utc_offset
 from engram.api.http.validation_errors import describe_mismatch
 from engram.api.misplaced_fields import check_object, is_mark
 from engram.api.owner_check import ANY_OWNER, OwnerQuery
-from engram.api.schemas.resources import SessionIfNew
+from engram.api.schemas.resources import Metadata, SessionIfNew
 from engram.chat_formats.parse import parse_message
 from engram.commands import MessageDraft
 from engram.errors import InvalidError, TooLargeError
-from engram.events import MetadataValue, Role
+from engram.events import Role
 from engram.limits import BATCH_BYTES_MAX, BATCH_MESSAGES_MAX, MESSAGE_BYTES_MAX, ORIGINAL_BYTES_MAX, check_text
 
 IdGenerator = Callable[[], str]
+
+_BATCH_SIZE: Final = Meta(min_length=1, max_length=BATCH_MESSAGES_MAX)
 
 
 class _PlainMessage(Struct, kw_only=True, forbid_unknown_fields=True):
@@ -34,7 +36,7 @@ class _PlainMessage(Struct, kw_only=True, forbid_unknown_fields=True):
     id: str | None = None
     name: str | None = None
     timestamp: str | None = None
-    metadata: dict[str, MetadataValue] | None = None
+    metadata: Metadata | None = None
     private: bool | None = None
 
 
@@ -50,9 +52,9 @@ class _PlainBody(Struct, kw_only=True, forbid_unknown_fields=True):
     id: str | None = None
     name: str | None = None
     timestamp: str | None = None
-    metadata: dict[str, MetadataValue] | None = None
+    metadata: Metadata | None = None
     private: bool | None = None
-    messages: list[_PlainMessage] | UnsetType = UNSET
+    messages: Annotated[list[_PlainMessage], _BATCH_SIZE] | UnsetType = UNSET
     session: _PlainSession | None = None
 
 
@@ -76,7 +78,7 @@ class _OwnFields(Struct, kw_only=True):
     id: str | None = None
     name: str | None = None
     timestamp: str | None = None
-    metadata: dict[str, MetadataValue] | None = None
+    metadata: Metadata | None = None
     private: bool | None = None
     tool_calls: list[dict[str, Any]] | None = None
     tool_call_id: str | None = None
@@ -86,7 +88,7 @@ class _OwnFields(Struct, kw_only=True):
 class _MessageBatch(Struct, kw_only=True):
     """A batch of messages, each of which is checked on its own."""
 
-    messages: list[dict[str, Any]]
+    messages: Annotated[list[dict[str, Any]], _BATCH_SIZE]
 
 
 class _RewindBody(Struct, kw_only=True, forbid_unknown_fields=True):
@@ -153,7 +155,6 @@ def _parse_body(data: bytes, new_id: IdGenerator, path_owner: OwnerQuery) -> Mes
             raise InvalidError(_BOTH_FORMS_MESSAGE)
         if body.private:
             raise InvalidError(_BATCH_MARK_MESSAGE)
-        _check_batch_size(body.messages)
         drafts = [
             _parse_plain_message(message, message.role, message.content, f"messages[{position}].", new_id)
             for position, message in enumerate(body.messages)
@@ -183,7 +184,6 @@ def _parse_chat_body(data: bytes, new_id: IdGenerator, path_owner: OwnerQuery) -
     if reason is not None:
         raise InvalidError(reason)
     messages = body["messages"]
-    _check_batch_size(messages)
     check_object(body, (), "", body_fields, msgspec.structs.asdict(owner))
     for position, message in enumerate(messages):
         _check_misplaced(message, f"messages[{position}].", body_fields, owner)
@@ -213,8 +213,10 @@ def _check_misplaced(
     content = message.get("content")
     if isinstance(content, list) and not message.get("private"):
         for position, part in enumerate(content):
-            marks = {name: value for name, value in part.items() if is_mark(name)} if isinstance(part, dict) else {}
-            check_object(marks, (), f"{field_prefix}content[{position}].", body_fields)
+            if not isinstance(part, dict) or not part:
+                break  # `parse_message` refuses it
+            if marks := {name: value for name, value in part.items() if is_mark(name)}:
+                check_object(marks, (), f"{field_prefix}content[{position}].", body_fields)
 
 
 def _parse_chat_message(message: Mapping[str, Any], field_prefix: str, new_id: IdGenerator) -> MessageDraft:
@@ -270,8 +272,3 @@ def _build_draft(
         message_id, role, text, fields.name, at_ms, fields.metadata or {}, tokens=0, utc_offset_min=offset_min,
         private=fields.private,
     )  # fmt: skip
-
-
-def _check_batch_size(messages: Sequence[object]) -> None:
-    if not 1 <= len(messages) <= BATCH_MESSAGES_MAX:
-        raise InvalidError(f"messages has {len(messages)} items; it takes 1 to {BATCH_MESSAGES_MAX}")

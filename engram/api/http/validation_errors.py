@@ -3,7 +3,8 @@
 msgspec decides quickly; this runs only after a refusal.
 """
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence, Sized
+from types import NoneType
 from typing import Any
 
 from msgspec import inspect
@@ -33,6 +34,15 @@ _TYPES_BY_DESCRIPTION: Mapping[str, set[type[inspect.Type]]] = {
     "null": {inspect.NoneType},
 }
 
+_FITTING_TYPES: Sequence[tuple[inspect.Type, set[type]]] = (
+    (inspect.AnyType(), {str, int, float, bool, NoneType, list, dict}),
+    (inspect.StrType(), {str}),
+    (inspect.IntType(), {int}),
+    (inspect.FloatType(), {int, float}),
+    (inspect.BoolType(), {bool}),
+    (inspect.NoneType(), {NoneType}),
+)
+
 
 def _find_mismatch(value: object, kind: inspect.Type, field: str) -> str | None:
     find = _MISMATCH_FINDERS.get(type(kind))
@@ -51,11 +61,11 @@ def _union_mismatch(value: object, kind: inspect.UnionType, field: str) -> str |
         return None
     if len(members) == 1:
         return _find_mismatch(value, members[0], field)
+    arrays = [member for member in members if isinstance(member, inspect.ListType | inspect.VarTupleType)]
+    if arrays and isinstance(value, list):  # msgspec allows one array in a union
+        return _find_mismatch(value, arrays[0], field)
     if any(_find_mismatch(value, member, field) is None for member in members):
         return None
-    arrays = [member for member in members if isinstance(member, inspect.ListType | inspect.VarTupleType)]
-    if arrays and isinstance(value, list):
-        return _find_mismatch(value, arrays[0], field)
     return _format_mismatch(field, value, _describe_union(kind))
 
 
@@ -94,18 +104,48 @@ def _array_mismatch(value: object, kind: inspect.ListType | inspect.VarTupleType
     if not isinstance(value, list):
         return _format_mismatch(field, value, "an array")
     minimum, maximum = kind.min_length or 0, kind.max_length
-    if len(value) < minimum or (maximum is not None and len(value) > maximum):
+    if len(value) < minimum or has_too_many_items(value, kind):
         expected = f"{minimum} to {maximum}" if maximum is not None else f"at least {minimum}"
         return f"{field} has {format_count(len(value), 'item')}; it takes {expected}"
-    reasons = (_find_mismatch(item, kind.item_type, f"{field}[{position}]") for position, item in enumerate(value))
+    fitting_types = _find_fitting_types(kind.item_type)
+    reasons = (
+        _find_mismatch(item, kind.item_type, f"{field}[{position}]")
+        for position, item in enumerate(value)
+        if type(item) not in fitting_types
+    )
     return next((reason for reason in reasons if reason is not None), None)
 
 
 def _dict_mismatch(value: object, kind: inspect.DictType, field: str) -> str | None:
     if not isinstance(value, dict):
         return _format_mismatch(field, value, "an object")
-    reasons = (_find_mismatch(item, kind.value_type, f"{field}[{quote_json(key)}]") for key, item in value.items())
+    if has_too_many_items(value, kind):
+        return f"{field} has {len(value)} keys; it takes {kind.max_length} at most"
+    fitting_types = _find_fitting_types(kind.value_type)
+    reasons = (
+        _find_mismatch(item, kind.value_type, f"{field}[{quote_json(key)}]")
+        for key, item in value.items()
+        if type(item) not in fitting_types
+    )
     return next((reason for reason in reasons if reason is not None), None)
+
+
+def has_too_many_items(value: Sized, kind: inspect.ListType | inspect.VarTupleType | inspect.DictType) -> bool:
+    """Return whether an array or an object is refused by its count, so that its items need no look."""
+    return kind.max_length is not None and len(value) > kind.max_length
+
+
+def _find_fitting_types(kind: inspect.Type) -> set[type]:
+    """Return the Python types of which every value fits. A body can have millions of items, and most need no other check."""
+    match kind:
+        case inspect.Metadata():
+            return _find_fitting_types(kind.type)
+        case inspect.UnionType():
+            return {each for member in kind.types for each in _find_fitting_types(member)}
+        case inspect.DictType(value_type=inspect.AnyType(), max_length=None):
+            return {dict}
+        case _:
+            return next((types for unconstrained, types in _FITTING_TYPES if kind == unconstrained), set())
 
 
 def _string_mismatch(value: object, kind: inspect.StrType, field: str) -> str | None:
