@@ -13,6 +13,9 @@ from engram.projections.state_machine.state import PRESENT
 RESTING_SESSIONS_MAX: Final = 64
 """Of one page. A longer list would go out of date while it is worked off: a search saves the indexes that it builds."""
 
+DOUBLED_ROWS_MIN: Final = 32
+"""A session that has doubled by so many messages counts as unsaved: an import may write to each session in turn."""
+
 _BLOBS: Final = """
 WITH requested (key) AS (VALUES (?))
 SELECT key, next_ordinal, vectors_index, deletions, data
@@ -23,17 +26,20 @@ next_ordinal - sealed_ordinal >= {UNSEALED_ROWS_MIN} AND next_ordinal - sealed_o
 ORDER BY next_ordinal - sealed_ordinal DESC, s.session_key LIMIT :limit
 """
 _PAGE_END: Final = "SELECT session_key FROM sessions WHERE session_key > ? ORDER BY session_key LIMIT 1 OFFSET ?"
+_IS_MOSTLY_UNSAVED: Final = (
+    f"sealed_ordinal = 0 OR next_ordinal - sealed_ordinal >= max(sealed_ordinal, {DOUBLED_ROWS_MIN})"
+)
 _IS_AT_REST: Final = f"""
 s.session_key > :after AND s.session_key <= :up_to AND message_count > 0
 AND (next_ordinal - sealed_ordinal) * {UNSEALED_ROWS_MIN} >= next_ordinal
-AND updated_index <= iif(sealed_ordinal = 0 AND pending_embeddings = 0, :unsaved_index, :saved_index)
+AND updated_index <= iif(({_IS_MOSTLY_UNSAVED}) AND pending_embeddings = 0, :unsaved_index, :saved_index)
 ORDER BY s.session_key LIMIT :limit
 """
 """Indexing one message takes about as long as saving the index of UNSEALED_ROWS_MIN."""
 
 
 class RestIndexes(NamedTuple):
-    """The log indexes after which a session at rest has not changed: one without a saved index, and one with it."""
+    """The log indexes after which a session at rest has not changed: one whose index is mostly unsaved, and any other."""
 
     unsaved_index: int
     saved_index: int

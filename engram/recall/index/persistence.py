@@ -1,6 +1,9 @@
 """Stores recall indexes as blobs, so that after a restart a search opens them instead of building them.
 
 Searches never write. This runs in the background; what it writes is derived, and may be lost.
+
+Indexing a message costs more than storing it, so an import leaves a backlog, and a user's first search pays for what is left of
+that user's part. The backlog is therefore worked off without a gap as soon as the writes end.
 """
 
 import asyncio
@@ -36,6 +39,9 @@ PAUSE_FACTOR = 16.0
 
 QUIET_S = 1.0
 """After this long without a write an import is taken to be over, and the pauses end: the next search would have to build the index."""
+
+IMPORT_MESSAGES_MIN = 256
+"""So many new messages count as an import: once the writes end, the next round begins, and takes every session to be at rest."""
 
 QUEUE_BYTES_MAX = 64 * 1024 * 1024
 """Limit of indexes that searches had to build and that are not stored yet. Further ones are not stored, but built again when needed."""
@@ -107,6 +113,7 @@ class IndexPersister:
         self._last_scan: tuple[RestIndexes, int] | None = None
         self._last_write = blobs.applied_index, clock.monotonic_s()
         """The last entry that was seen, and when it was new."""
+        self._import_end_index = 0
 
     async def run(self) -> None:
         """Store due indexes in rounds, until cancelled. Many short sessions do not make a long one wait."""
@@ -144,12 +151,29 @@ class IndexPersister:
         self._rounds.append((now_s, self._blobs.applied_index))
         while self._rounds[1][0] <= now_s - REST_S:
             self._rounds.popleft()
-        return RestIndexes(previous_index, self._rounds[0][1])
+        return RestIndexes(max(previous_index, self._import_end_index), self._rounds[0][1])
 
     async def _repeat(self, persist: Callable[[], Awaitable[int]]) -> None:
+        known_count = 0
         while True:
             await persist()
-            await asyncio.sleep(self._interval_s)
+            known_count = await self._wait_for_round(known_count)
+
+    async def _wait_for_round(self, known_count: int) -> int:
+        """Wait for the interval, or for the end of an import. Take and return the number of messages after the last import."""
+        until_s = self._clock.monotonic_s() + self._interval_s
+        while True:
+            if self._is_log_idle():
+                applied_index = self._blobs.applied_index
+                message_count = (await self._blobs.counts()).messages
+                if message_count - known_count >= IMPORT_MESSAGES_MIN:
+                    self._import_end_index = applied_index
+                    return message_count
+                known_count = min(known_count, message_count)
+            left_s = until_s - self._clock.monotonic_s()
+            if left_s <= 0:
+                return known_count
+            await asyncio.sleep(min(left_s, QUIET_S))
 
     def _is_log_idle(self) -> bool:
         now_s = self._clock.monotonic_s()

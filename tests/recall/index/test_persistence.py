@@ -8,12 +8,12 @@ import pytest
 from engram.disk import batches
 from engram.events import Chunk, MessageAppended, MessageDeleted, MessageEmbedded
 from engram.projections.primary import recall_blobs
-from engram.projections.primary.recall_blobs import SessionPage
+from engram.projections.primary.recall_blobs import DOUBLED_ROWS_MIN, SessionPage
 from engram.projections.primary.schema import UNSEALED_ROWS_MIN
 from engram.projections.primary.store import PrimaryStore
 from engram.recall.index import persistence
 from engram.recall.index.cache import PAGE_ROWS, PERSIST_ROWS_MIN, SLICE_ROWS, IndexCache
-from engram.recall.index.persistence import REST_S, IndexPersister, IndexSaveQueue
+from engram.recall.index.persistence import IMPORT_MESSAGES_MIN, REST_S, IndexPersister, IndexSaveQueue
 from engram.recall.index.session import SessionIndex
 from engram.util.clock import SystemClock
 from tests.cluster.waiting import wait_until
@@ -100,6 +100,41 @@ async def test_a_chat_that_goes_on_is_saved_again_only_after_a_long_pause(memory
 
     assert await memory.run_rounds(2) == [1, 0]
     assert await memory.count_saved("chat") == 4
+
+
+async def test_a_chat_that_has_doubled_is_saved_again_at_its_next_pause(memory) -> None:
+    for session_id, message_count in ("doubled", 2), ("grown", DOUBLED_ROWS_MIN + 1):
+        await memory.add(session_id, message_count)
+    await memory.run_rounds(2)
+    for session_id in "doubled", "grown":
+        await memory.add(session_id, DOUBLED_ROWS_MIN)
+
+    assert await memory.run_rounds(3) == [0, 1, 0]
+    assert await memory.count_saved("doubled") == 2 + DOUBLED_ROWS_MIN
+
+
+@pytest.mark.parametrize("is_running", [True, False], ids=["while it runs", "before its start"])
+async def test_after_an_import_no_round_is_awaited_and_a_search_indexes_nothing(
+    memory, monkeypatch, is_running
+) -> None:
+    monkeypatch.setattr(persistence, "QUIET_S", 0.001)
+    sizes = {"short": 3, "half": IMPORT_MESSAGES_MIN // 2, "other half": IMPORT_MESSAGES_MIN // 2}
+
+    async def is_saved() -> bool:
+        return {each: await memory.count_saved(each) for each in sizes} == sizes
+
+    async with asyncio.TaskGroup() as group:
+        persister = IndexPersister(memory.store, memory.indexes, memory, interval_s=1e9, pause_factor=0)
+        task = group.create_task(persister.run()) if is_running else None
+        for session_id, size in sizes.items():
+            await memory.add(session_id, size)
+        task = task or group.create_task(persister.run())
+        await wait_until(is_saved, "the indexes are saved", within_s=DEADLINE_S, every_s=0.01)
+        task.cancel()
+
+    monkeypatch.setattr(SessionIndex, "fold", lambda *_: pytest.fail("a message is indexed again"))
+    indexes = await memory.indexes.load_uncached([await memory.store.session(each, "default") for each in sizes])
+    assert [len(each.index) for each in indexes] == list(sizes.values())
 
 
 async def test_a_chat_that_lost_a_message_while_it_was_indexed_is_saved_later(memory, monkeypatch) -> None:
