@@ -16,11 +16,12 @@ from engram.errors import NotReadyError, OverloadedError
 from engram.events import Event, RecallVectorsAdded, UserForgotten
 from engram.import_export.backup_format import BackupHeader, BackupWriter
 from engram.import_export.export_format import ExportHeader, ExportWriter, filter_deletions_and_revocations
+from engram.import_export.filtered_log import FilteredLog, IndexQuery
 from engram.import_export.learning_plan import is_state_reset
-from engram.import_export.user_export import UserFilteredLog
 from engram.projections.entries import LogEntry, ReadableLog, decode_entry, has_events
-from engram.projections.primary.event_effects import find_entries_without_effect
+from engram.projections.primary.event_effects import find_entries_without_effect, list_entries_of_session_id
 from engram.projections.primary.store import PrimaryStore
+from engram.projections.primary.users import user_entry_indexes
 from engram.projections.state_machine.fold import DecodedEntry
 
 CHUNK_ROWS = 512
@@ -122,10 +123,10 @@ async def stream_export(
     part = bytearray(writer.encode_header(head))
     applied_log = _AppliedLog(log, store)
     source: DumpableLog = applied_log
-    if head.user_id is not None:
-        assert tenant is not None, "a user belongs to one tenant"
-        source = UserFilteredLog(applied_log, store, tenant, head.user_id)
-    index = head.after if head.user_id is None else max(head.after, applied_log.applied_index)
+    index = head.after
+    if (find_indexes := _choose_index_query(head, tenant)) is not None:
+        source = FilteredLog(applied_log, store, find_indexes)
+        index = max(index, applied_log.applied_index)
     async with aclosing(read_consistent_rows(source, head.after)) as batches:
         async for rows in batches:
             entries = _select_entries(rows, tenant, head.session_id)
@@ -141,6 +142,16 @@ async def stream_export(
                     part.clear()
             index = max(index, rows[-1].index)
     yield bytes(part) + writer.encode_trailer(index)
+
+
+def _choose_index_query(head: ExportHeader, tenant: str | None) -> IndexQuery | None:
+    """Return the query for the entries that an export may have; None if it needs the whole log."""
+    if head.user_id is not None:
+        assert tenant is not None, "a user belongs to one tenant"
+        return partial(user_entry_indexes, tenant=tenant, user_id=head.user_id)
+    if head.session_id is not None and tenant is not None:
+        return partial(list_entries_of_session_id, tenant=tenant, session_id=head.session_id)
+    return None
 
 
 def stream_deletion_list(log: DumpableLog, store: PrimaryStore, origin: BackupHeader) -> AsyncGenerator[bytes]:

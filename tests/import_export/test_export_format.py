@@ -9,6 +9,7 @@ import msgspec
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
+from msgspec.structs import replace
 
 from engram.errors import CorruptionError
 from engram.events import TENANT_DEFAULT, Event, MessageAppended, SessionCreated, decode, encode
@@ -65,14 +66,15 @@ class QuietLog(MemoryLog):
         return len(self.committed)
 
 
-def exported(entries: Sequence[Entry], head: ExportHeader = HEAD) -> bytes:
+def exported(entries: Sequence[Entry], head: ExportHeader = HEAD, log: QuietLog | None = None) -> bytes:
     """Return the export of a node that has folded `entries`."""
 
     async def collect() -> bytes:
         with scratch_folder() as folder:
             store = await open_store(Path(folder))
             await apply(store, entries)
-            content = b"".join([part async for part in stream_export(QuietLog(entries), store, head, TENANT_DEFAULT)])
+            parts = stream_export(log or QuietLog(entries), store, head, TENANT_DEFAULT)
+            content = b"".join([part async for part in parts])
             await store.close()
             return content
 
@@ -228,6 +230,43 @@ def test_deletions_and_entries_of_deleted_sessions_are_never_omitted() -> None:
     read_entries, _ = read(exported(entries))
 
     assert [entry.index for entry in read_entries] == [1, 2, 3, 4, 5, 6, 7]
+
+
+@pytest.mark.parametrize(("after", "indexes"), [(0, [2, 4, 5, 6, 7, 10]), (5, [6, 7, 10])])
+def test_the_export_of_a_session_has_the_earlier_deletions_under_its_id(after: int, indexes: list[int]) -> None:
+    earlier = [appended("m1"), session_deleted("s"), session_deleted("other"), deleted("m1"), unpinned("f1")]
+    since = [session_deleted("s"), appended("m1"), appended("m1"), appended("m2", session_id="other"), pinned("f2")]
+    entries = to_entries([*earlier, *since, appended("m3", session_id="other")])
+
+    read_entries, reader = read(exported(entries, replace(HEAD, session_id="s", after=after)))
+
+    assert [entry.index for entry in read_entries] == indexes
+    assert reader.end is not None
+    assert reader.end.index == len(entries)
+
+
+class CountingLog(QuietLog):
+    """Counts the entries that are read."""
+
+    read_count = 0
+
+    async def read(self, after: int, limit: int) -> Sequence[Entry]:
+        entries = await super().read(after, limit)
+        self.read_count += len(entries)
+        return entries
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("other_count", [20, 200])
+def test_the_export_of_a_session_reads_no_entry_of_another(other_count: int) -> None:
+    history: list[Event] = []
+    for own in session_deleted("s"), appended("m1"), appended("m2"):
+        history += [own, *(appended(f"m{len(history)}-{n}", session_id="other") for n in range(other_count))]
+    log = CountingLog(entries := to_entries(history))
+
+    read_entries, _ = read(exported(entries, replace(HEAD, session_id="s"), log))
+
+    assert (len(read_entries), log.read_count) == (3, 3)
 
 
 async def test_unfolded_entries_are_not_exported() -> None:

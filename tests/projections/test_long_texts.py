@@ -13,7 +13,7 @@ import pytest
 from engram.disk import batches
 from engram.disk.files import CAN_REPLACE_OPEN_FILES
 from engram.events import Event, RecordPut
-from engram.import_export.user_export import UserFilteredLog
+from engram.import_export.filtered_log import FilteredLog
 from engram.projections.entries import read_in_batches
 from engram.projections.lance import feed as lance_feed
 from engram.projections.lance.line_feed import LineFeed
@@ -26,6 +26,7 @@ from engram.projections.primary import db_file
 from engram.projections.primary.line_queries import read_lines_after
 from engram.projections.primary.rows import EmbeddingSpace, SessionName
 from engram.projections.primary.store import PrimaryStore
+from engram.projections.primary.users import user_entry_indexes
 from engram.projections.redis import backfill
 from engram.projections.redis.queries import TEXT_CHARACTERS_MAX, read_session_window
 from engram.recall.lines.lance_rows import LINE_EMBEDDER
@@ -214,7 +215,8 @@ async def test_long_texts_end_the_messages_for_a_summary_and_long_data_does_not(
 async def test_the_entries_of_a_user_are_exported_in_batches(tmp_path: Path) -> None:
     history = long_messages()
     async with store_of(tmp_path / "a", history) as store:
-        log = UserFilteredLog(MemoryLog(to_entries(history)), store, "default", "ann")
+        find_indexes = partial(user_entry_indexes, tenant="default", user_id="ann")
+        log = FilteredLog(MemoryLog(to_entries(history)), store, find_indexes)
         parts = [[entry.index for entry in part] async for part in read_in_batches(log.read, 0)]
 
     assert parts == [[1, 2, 3], *([index, index + 1] for index in range(4, 2 + TEXTS, 2))]

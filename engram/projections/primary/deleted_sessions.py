@@ -1,11 +1,14 @@
-"""Which log entries delete a session of which user. They have the session's id, and are erased when the user is forgotten."""
+"""Which log entries delete a session of which user. They have the session's id, and are erased when the user is forgotten.
+
+Deletions that name no user are kept, too, under `NO_USER`: no timeline has them, and the export of a session must find them.
+"""
 
 from collections.abc import Iterable, Sequence
 
 from engram.disk.bulk import update_or_delete_rows
 from engram.disk.database import Connection
 from engram.projections.state_machine.erasures import Erasure
-from engram.projections.state_machine.state import SessionDeletion, TombstoneSubject
+from engram.projections.state_machine.state import NO_USER, SessionDeletion, TombstoneSubject
 from engram.projections.state_machine.users import hash_tombstone_subject
 
 _TO_ERASE = "user_digest = ?1 AND log_index < ?2 AND (?3 = 0 OR at_ms < ?3)"
@@ -22,8 +25,8 @@ def save(connection: Connection, deletions: Iterable[SessionDeletion]) -> None:
 
 def last_owner_digest(connection: Connection, session: TombstoneSubject) -> bytes | None:
     """Return the digest of the user whose session was last deleted under this id; None if there is none."""
-    query = "SELECT user_digest FROM deleted_sessions WHERE session_hash = ? ORDER BY log_index DESC LIMIT 1"
-    row = connection.execute(query, (hash_tombstone_subject(session),)).fetchone()
+    query = "SELECT user_digest FROM deleted_sessions WHERE session_hash = ? AND user_digest != ? ORDER BY log_index DESC LIMIT 1"
+    row = connection.execute(query, (hash_tombstone_subject(session), NO_USER)).fetchone()
     return None if row is None else bytes(row[0])
 
 

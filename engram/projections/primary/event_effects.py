@@ -4,6 +4,7 @@ Nothing is stored for this: the state machine's decisions are inferred from the 
 timeline of its session, and an accepted message or fact has a row with its entry's index. So the results also hold for a rewritten log.
 """
 
+from array import array
 from collections.abc import Sequence
 from typing import Final
 
@@ -14,11 +15,19 @@ from engram.projections.primary.queries import snapshot
 from engram.projections.state_machine.erasures import record_trace_subject
 from engram.projections.state_machine.fold import RULES, DecodedEntry, collect_needs
 from engram.projections.state_machine.retention import CurrentEffects
+from engram.projections.state_machine.state import TombstoneSubject
+from engram.projections.state_machine.users import hash_tombstone_subject
 
 _SESSION_ENTRIES: Final = """
 SELECT log_index FROM timeline WHERE session_key = ?1 AND log_index {beyond} ?2
 UNION SELECT log_index FROM traces WHERE session_key = ?1 AND log_index {beyond} ?2
 ORDER BY log_index {order} LIMIT ?3
+"""
+_ENTRIES_OF_ID: Final = """
+SELECT log_index FROM timeline
+WHERE session_key = (SELECT session_key FROM sessions WHERE tenant = ?1 AND session_id = ?2) AND log_index > ?4
+UNION SELECT log_index FROM deleted_sessions WHERE session_hash = ?3 AND log_index > ?4
+ORDER BY log_index
 """
 _SESSION_KEY: Final = "SELECT session_key FROM sessions WHERE tenant = ? AND session_id = ?"
 _IN_TIMELINE: Final = "SELECT 1 FROM timeline WHERE session_key = ? AND log_index = ?"
@@ -73,6 +82,15 @@ def session_entry_indexes(
     comparison, order = ("<", "DESC") if descending else (">", "ASC")
     query = _SESSION_ENTRIES.format(beyond=comparison, order=order)
     return [row[0] for row in connection.execute(query, (session_key, after, limit)).fetchall()]
+
+
+def list_entries_of_session_id(connection: Connection, *, tenant: str, session_id: str, after: int) -> array[int]:
+    """Return the log indexes after `after` of the entries that had an effect on a session, and of earlier deletions under its id.
+
+    Those are the deletions of sessions with this id, and of items while there was none. The id is hashed, so others' may be among them.
+    """
+    values = (tenant, session_id, hash_tombstone_subject(TombstoneSubject(tenant, session_id)), after)
+    return array("q", [log_index for (log_index,) in connection.execute(_ENTRIES_OF_ID, values)])
 
 
 def _entry_event_flags(entry: DecodedEntry, effects: CurrentEffects) -> list[bool]:

@@ -15,6 +15,7 @@ from engram.projections.state_machine.rules import (
     CONFLICT,
     DELETED,
     NO_OBJECTION,
+    DeletionRules,
     EventRules,
     SessionNeeds,
     StagedEntry,
@@ -78,6 +79,8 @@ def _fold_entry(batch: BatchState, entry: DecodedEntry) -> list[Verdict]:
         return refusal_verdicts
     verdicts = [RULES[type(event)].fold(batch, event) for event in entry.events]
     batch.end_entry()
+    if session is None and any(isinstance(RULES[type(event)], DeletionRules) for event in entry.events):
+        batch.add_session_deletion(entry.events[0])
     if (tag := entry.events[0].request) is not None and not any(map(_has_failed, entry.events, verdicts, strict=True)):
         had_effect = verdicts[0].outcome is Outcome.ACCEPTED
         batch.receipts.append(RequestReceipt(tag.hash, entry.log_index, tag.detail, had_effect))

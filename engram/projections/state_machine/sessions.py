@@ -10,9 +10,7 @@ from engram.projections.state_machine.rules import CONFLICT, NO_OBJECTION, Event
 from engram.projections.state_machine.state import (
     BatchState,
     Outcome,
-    SessionDeletion,
     SessionState,
-    TombstoneSubject,
     Verdict,
 )
 
@@ -139,9 +137,8 @@ def _delete_session(batch: BatchState, event: SessionDeleted | SessionExpired) -
     batch.request_writer_user_erasure(event)
     batch.add_tombstone(event)
     digest = event.user_digest
-    if digest is not None and (session is None or digest == optional_user_digest(session.tenant, session.user_id)):
-        subject = TombstoneSubject(event.tenant, event.session_id)
-        batch.session_deletions.append(SessionDeletion(digest, batch.log_index, event.at_ms, subject))
+    is_owner = session is None or digest == optional_user_digest(session.tenant, session.user_id)
+    batch.add_session_deletion(event, digest if is_owner else None)
     if session is None:
         return Verdict(Outcome.UNKNOWN, 0)
     if session.loaded_counters is not None:

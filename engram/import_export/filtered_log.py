@@ -1,6 +1,5 @@
-"""The entries of one user's sessions, read like a log of their own."""
+"""The entries of one user or one session, read like a log of their own."""
 
-from array import array
 from bisect import bisect_right
 from collections.abc import Sequence
 from contextlib import aclosing
@@ -8,13 +7,13 @@ from functools import partial
 from typing import Protocol
 
 from engram.disk import batches
+from engram.disk.database import Connection
 from engram.projections.entries import LogEntry, ReadableLog, read_entries_at
 from engram.projections.primary.store import PrimaryStore
-from engram.projections.primary.users import user_entry_indexes
 
 
 class ExportSourceLog(ReadableLog, Protocol):
-    """The log that a user's entries are exported from."""
+    """The log that some entries are exported from."""
 
     @property
     def applied_index(self) -> int:
@@ -25,14 +24,21 @@ class ExportSourceLog(ReadableLog, Protocol):
         """How often rows were rewritten."""
 
 
-class UserFilteredLog:
-    """The part of a log that had an effect on the sessions of a user, as they are now."""
+class IndexQuery(Protocol):
+    """A query of the read models."""
 
-    def __init__(self, log: ExportSourceLog, store: PrimaryStore, tenant: str, user_id: str) -> None:
+    def __call__(self, connection: Connection, *, after: int) -> Sequence[int]:
+        """Return the log indexes of some entries after the index `after`, ascending."""
+
+
+class FilteredLog:
+    """The entries of a log that a query lists. No others are read, so their number costs nothing."""
+
+    def __init__(self, log: ExportSourceLog, store: PrimaryStore, find_indexes: IndexQuery) -> None:
         self._log = log
-        self._find_indexes = partial(user_entry_indexes, tenant=tenant, user_id=user_id)
+        self._find_indexes = find_indexes
         self._store = store
-        self._indexes: array[int] = array("q")
+        self._indexes: Sequence[int] = ()
 
     @property
     def applied_index(self) -> int:
@@ -45,7 +51,7 @@ class UserFilteredLog:
         return self._log.rewrite_count
 
     async def read(self, after: int, limit: int) -> Sequence[LogEntry]:
-        """Return the user's first entries after the index `after`, `limit` of them and one batch at most."""
+        """Return the first listed entries after the index `after`, `limit` of them and one batch at most."""
         position = bisect_right(self._indexes, after)
         if position == len(self._indexes):
             self._indexes, position = await self._store.run_query(partial(self._find_indexes, after=after)), 0
