@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 from msgspec.structs import replace
 
 from engram.events import TENANT_DEFAULT
-from engram.projections.primary import turns
+from engram.projections.primary import private_exchanges, replies, reply_dependencies, turns
 from engram.projections.primary.private_exchanges import OtherSpeakersFinder, list_marked, list_private
 from engram.projections.primary.queries import NO_LIMIT, messages_between
 from engram.projections.primary.recall_rows import recall_page
@@ -239,3 +239,53 @@ def test_words_before_a_look_up_are_no_answer(api):
         return build_scope_frame([build_index(recall_page(connection, key, 0, len(rows)))]).exchange_flags[-1]
 
     assert query_session([SECRET, *step, HELLO, REPLY], read_last_flags) & OFF_THE_RECORD
+
+
+OFTEN_LINKED = st.builds(
+    link,
+    st.sampled_from([HELLO, HELLO, REPLY, REPLY, CALL, RESULT, say("Be brief.", "system")]).flatmap(
+        lambda message: st.sampled_from([message] * 7 + [message | {"private": True}])
+    ),
+    st.none() | st.integers(0, 2) | st.integers(0, 30),
+)
+
+
+@given(st.lists(OFTEN_LINKED, min_size=20, max_size=40), st.sets(st.integers(0, 39), max_size=6))
+def test_what_is_skipped_on_the_way_to_a_far_parent_decides_nothing(messages, erased):
+    with pytest.MonkeyPatch.context() as patch:
+        for module in replies, reply_dependencies, private_exchanges:
+            patch.setattr(module, "DISTANCE_MAX", 5)
+        for module in replies, reply_dependencies:
+            patch.setattr(module, "WAIT_DISTANCE_MAX", 6)
+
+        query_session(messages, compare_pages, erased)
+
+
+FILLER = [HELLO, REPLY] * 8
+PRIVATE_CALL, PRIVATE_RESULT, PRIVATE_RULES = (each | {"private": True} for each in (CALL, RESULT, SPOKEN[-1]))
+
+
+@pytest.mark.parametrize(
+    ("messages", "erased", "is_private"),
+    [
+        ([PRIVATE, REPLY, *FILLER, HELLO], (), True),
+        ([HELLO, *FILLER, PRIVATE, *FILLER, HELLO], (), False),
+        ([HELLO, *FILLER, link(PRIVATE, 0), *FILLER, HELLO], (), True),
+        ([HELLO, *FILLER, link(PRIVATE, 0), *FILLER, HELLO], [17], True),
+        ([HELLO, *FILLER, link(CALL, 0), *FILLER, PRIVATE_RESULT, REPLY, *FILLER, HELLO], (), True),
+        ([HELLO, *FILLER, PRIVATE_CALL, *[HELLO] * 20], (), True),
+        ([HELLO, *FILLER, PRIVATE_CALL, *[HELLO] * 20], [17], True),
+        ([HELLO, *FILLER, PRIVATE_CALL, REPLY, *[HELLO] * 20], (), False),
+        ([HELLO, *FILLER, PRIVATE_CALL, link(REPLY, 0), link(HELLO, 0), *FILLER, HELLO], (), False),
+        ([HELLO, *FILLER, HELLO, REPLY, *FILLER, HELLO, link(PRIVATE_RULES, 9)], (), False),
+    ],
+    ids=[
+        "a private parent", "a private message elsewhere", "a private question in the thread", "an erased one",
+        "a private result of the thread's call", "a private step before many people", "an erased one before them",
+        "an answer after that step", "a private step in an earlier stretch", "the app's words in another thread",
+    ],
+)  # fmt: skip
+def test_a_reply_to_an_old_message_is_private_as_in_the_whole_session(messages, erased, is_private):
+    private = query_session([*messages, link(REPLY, 0)], compare_pages, erased)
+
+    assert (len(messages) in private) == is_private

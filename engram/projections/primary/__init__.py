@@ -6,6 +6,7 @@
   `summaries` or a smaller module. `rows` has the result types, and `cache` the recently read messages.
 * `session_selection` names the index by which sessions of a user, an agent or a prefix are read. No request of one user reads rows of
   the others; `tests/projections/primary/test_query_plans.py` checks every statement, and lists the intended scans.
+* `replies` says what a reply belongs to. `private_exchanges` asks it about the rows that `reply_dependencies` has `post_reader` read.
 * Rows are keyed by their position in the log, so many queries take a horizon, and return the state as of that log index.
 * `schema` and `tables` define a layout that is made for erasure: rows with client text never move, and are blanked in place.
   `erase_messages` does that in parts. `tombstones` and `deleted_sessions` remember deletions by hash.

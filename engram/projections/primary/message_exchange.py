@@ -8,7 +8,7 @@ from engram.projections.primary.queries import snapshot
 from engram.projections.primary.rows import SessionRow
 
 REPLY_DISTANCE_MAX: Final = 2_000
-"""So many later messages are searched for replies: no index finds the links to a message."""
+"""So many later messages are searched for replies, which may belong to it through any number of others."""
 
 _IDS: Final = (
     "SELECT ordinal, message_id FROM messages WHERE session_key = ? AND ordinal > ? AND ordinal < ? ORDER BY ordinal"

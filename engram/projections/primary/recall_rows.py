@@ -10,7 +10,8 @@ from engram.chat_formats.look_ups import list_app_calls
 from engram.disk.batches import take_batch
 from engram.disk.database import Connection
 from engram.projections.primary import queries
-from engram.projections.primary.private_exchanges import find_ordinal, mark_private_replies
+from engram.projections.primary.post_reader import find_ordinal
+from engram.projections.primary.private_exchanges import mark_private_replies
 from engram.projections.primary.rows import MessageRow, RecallDelta
 from engram.projections.primary.turns import find_answers
 

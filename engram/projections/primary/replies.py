@@ -120,8 +120,11 @@ class Replies:
         """With the link of its call for a result that has none."""
 
     @classmethod
-    def from_posts(cls, posts: Sequence[Post]) -> Replies:
-        """Return the replies among messages of one session, in their order."""
+    def from_posts(cls, posts: Sequence[Post], starts: Sequence[int] = (0,)) -> Replies:
+        """Return the replies among messages of one session, in their order.
+
+        Where they are several stretches of it, `starts` has the first row of each: no exchange spans two.
+        """
         has_hashes = any(post.link_hash is not None for post in posts)
         rows_by_id: dict[str | int | None, int] = {}
         rows_by_call: dict[int | None, int] = {}
@@ -144,6 +147,7 @@ class Replies:
             ordinals=np.array([post.ordinal for post in posts], np.int64),
             parents=np.array(parents, np.int32),
             calls=np.array(calls, np.int32),
+            session_starts=starts,
             links=np.array(links, np.int64),
         )
 

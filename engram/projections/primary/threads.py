@@ -3,23 +3,21 @@
 from collections.abc import Sequence
 from typing import Final, NamedTuple
 
-from engram.chat_formats.links import LINK_MARKER, read_link
+from engram.chat_formats.links import hash_link, read_link
 from engram.disk.database import Connection
 from engram.projections.primary import queries
-from engram.projections.primary.private_exchanges import HasMark, drop_private_exchanges
+from engram.projections.primary.post_reader import HasMark
+from engram.projections.primary.private_exchanges import drop_private_exchanges
 from engram.projections.primary.rows import MessageRow
 from engram.projections.primary.speaker_role import speaker_role
 
 ANCESTORS_MAX: Final = 2
 """Besides the parent: "Shall I book it?" needs the request before it."""
 
-SIBLING_DISTANCE_MAX: Final = 4_096
-"""So many messages are searched for another reply to the parent: a few milliseconds."""
-
 _SIBLINGS: Final = """
-SELECT ordinal FROM messages CROSS JOIN contents USING (slot)
-WHERE session_key = ? AND ordinal > ? AND ordinal < ? AND tokens > 0 AND role IN ('user', 'assistant')
-  AND CASE WHEN instr(original, ?) THEN json_extract(original, '$.reply_to') = ? END
+SELECT ordinal FROM messages INDEXED BY messages_by_link CROSS JOIN contents USING (slot)
+WHERE session_key = ? AND link_hash = ? AND ordinal > ? AND ordinal < ? AND tokens > 0 AND role IN ('user', 'assistant')
+  AND json_extract(original, '$.reply_to') = ?
 ORDER BY ordinal DESC LIMIT 1
 """
 
@@ -67,7 +65,7 @@ def read_parent(connection: Connection, horizon: int, message: MessageRow) -> Me
 
 
 def _read_last_sibling(connection: Connection, message: MessageRow, parent: MessageRow) -> list[MessageRow]:
-    after = max(parent.ordinal, message.ordinal - SIBLING_DISTANCE_MAX)
-    found = connection.execute(_SIBLINGS, (message.session_key, after, message.ordinal, LINK_MARKER, parent.message_id))
+    values = (message.session_key, hash_link(parent.message_id), parent.ordinal, message.ordinal, parent.message_id)
+    found = connection.execute(_SIBLINGS, values)
     siblings = queries.messages_at(connection, [(message.session_key, ordinal) for (ordinal,) in found.fetchall()])
     return [each for each in siblings if speaker_role(each) != "tool"]

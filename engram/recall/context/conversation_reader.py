@@ -6,7 +6,7 @@ from itertools import takewhile
 from typing import Final, NamedTuple, Protocol
 
 from engram.projections.primary.conversation import OPENING_MESSAGES_MAX, QUESTION_LOOKBACK_MESSAGES, Conversation
-from engram.projections.primary.private_exchanges import HasMark
+from engram.projections.primary.post_reader import HasMark
 from engram.projections.primary.rows import MessageKey, MessageRow, SessionRow
 from engram.projections.primary.speaker_role import has_user_text, speaker_role
 from engram.projections.primary.threads import Thread
