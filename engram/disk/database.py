@@ -166,28 +166,14 @@ class Database(aiosqlite.Connection):
     async def release_cache(self) -> None:
         """Free the cached pages. A failure of the file is left for the next call to raise."""
         with suppress(FatalError):
-            await self.run(lambda connection: connection.execute("PRAGMA shrink_memory").close())
+            await self.run(release_cache)
 
     async def truncate_wal(self, *, within_s: float | None = None) -> bool:
         """Checkpoint the write-ahead log and truncate it to zero bytes, so that no old page remains in it.
 
         Returns False when a reader blocks it; try again later. All writes wait for it up to `within_s`; None: the busy timeout.
         """
-
-        def checkpoint(connection: Connection) -> bool:
-            (previous_timeout_ms,) = connection.execute("PRAGMA busy_timeout").fetchone()
-            if within_s is not None:
-                connection.execute(f"PRAGMA busy_timeout = {1000 * within_s:.0f}")
-            try:
-                (busy, _, _) = connection.execute("PRAGMA wal_checkpoint(TRUNCATE)").fetchone()
-            finally:
-                connection.execute(f"PRAGMA busy_timeout = {previous_timeout_ms:d}")
-            if int(busy):
-                return False
-            _sync_wal(self.path)
-            return True
-
-        return await self.run(checkpoint)
+        return await self.run(lambda connection: truncate_wal(connection, self.path, within_s))
 
     async def sync_wal(self) -> None:
         """Make all commits durable, where the settings do not."""
@@ -234,14 +220,18 @@ class Database(aiosqlite.Connection):
             result: Result = await super()._execute(fn, *args, **kwargs)  # type: ignore[no-untyped-call]
         except sqlite3.Error as error:
             translated = _translate_error(self.path, error)
-            is_retryable = self.survives_full_disk and isinstance(translated, NoRoomError)
-            if isinstance(translated, FatalError) and not _is_locked(error) and not is_retryable:
-                self._failure = translated
+            if isinstance(translated, FatalError) and not _is_locked(error):
+                self._record_failure(translated)
             raise translated from error
         except StorageError as error:
-            self._failure = error
+            self._record_failure(error)
             raise
         return result
+
+    def _record_failure(self, error: FatalError) -> None:
+        is_retryable = self.survives_full_disk and isinstance(error, NoRoomError)
+        if not is_retryable:
+            self._failure = error
 
 
 def _ignore_closed_loop(work: Callable[[], None]) -> Callable[[], None]:
@@ -291,6 +281,26 @@ def run_and_end_transaction[Result](connection: Connection, function: Callable[[
             connection.execute("ROLLBACK")
 
 
+def truncate_wal(connection: Connection, path: Path, within_s: float | None = None) -> bool:
+    """Do what `Database.truncate_wal` does, in the thread of a connection to the file at `path`."""
+    (previous_timeout_ms,) = connection.execute("PRAGMA busy_timeout").fetchone()
+    if within_s is not None:
+        connection.execute(f"PRAGMA busy_timeout = {1000 * within_s:.0f}")
+    try:
+        (busy, _, _) = connection.execute("PRAGMA wal_checkpoint(TRUNCATE)").fetchone()
+    finally:
+        connection.execute(f"PRAGMA busy_timeout = {previous_timeout_ms:d}")
+    if int(busy):
+        return False
+    _sync_wal(path)
+    return True
+
+
+def release_cache(connection: Connection) -> None:
+    """Make SQLite forget the pages that it has cached; outside a transaction, that is all of them."""
+    connection.execute("PRAGMA shrink_memory").fetchall()
+
+
 def get_wal_path(path: Path) -> Path:
     """Return the path of the write-ahead log of the database at `path`."""
     return path.with_name(path.name + "-wal")
@@ -324,10 +334,16 @@ def try_read_database[Result](path: Path, function: Callable[[Connection], Resul
         return None
 
 
-def overwrite_from_file(connection: Connection, path: Path) -> None:
-    """Replace the connection's database by the one at `path`, which has the same page size, in one transaction."""
-    with closing(sqlite3.connect(f"{path.absolute().as_uri()}?mode=ro", uri=True)) as source:
-        source.backup(connection)
+def read_page_bytes(connection: Connection) -> int:
+    """Return the size of the file's pages."""
+    (page_bytes,) = connection.execute("PRAGMA page_size").fetchone()
+    return int(page_bytes)
+
+
+def read_file_bytes(connection: Connection) -> int:
+    """Return the size of the database, with the pages that are still in the write-ahead log."""
+    (pages,) = connection.execute("PRAGMA page_count").fetchone()
+    return int(pages) * read_page_bytes(connection)
 
 
 def read_file_format(connection: Connection) -> FileFormat:

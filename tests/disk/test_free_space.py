@@ -5,12 +5,13 @@ import subprocess
 from collections.abc import Iterator
 from contextlib import suppress
 from pathlib import Path
-from shutil import which
+from shutil import disk_usage, which
 from threading import Event
 
 import pytest
 
 from engram.api.handlers.readiness import disk_status
+from engram.disk.files import allocate
 from engram.disk.free_space import (
     CHECK_INTERVAL_S,
     FULL_DISK_RETRY_S,
@@ -22,10 +23,13 @@ from engram.disk.free_space import (
 )
 from engram.errors import DiskFullError, NoRoomError
 from engram.events import FactUnpinned
+from engram.log.disk.write_plan import AppendRequest
 from engram.projections.deletion_fence import DeletionFence
 from engram.projections.primary.store import PrimaryStore
 from engram.writes.recorder import Recorder
 from tests.deadlines import DEADLINE_S, wait_until
+from tests.disk.held_guard import HeldGuard
+from tests.log.logs import committed, entry, opened, read_outside
 from tests.node.test_server import request
 from tests.projections.histories import appended, apply, deferring_store, to_entries
 from tests.server_process import ServerProcess
@@ -162,6 +166,44 @@ def fill(folder: Path) -> None:
     with suppress(OSError), (folder / "filler").open("ab", buffering=0) as file:
         while file.write(bytes(4096)):
             pass
+
+
+def leave_free(folder: Path, free_bytes: int) -> None:
+    allocate(folder / "filler", disk_usage(folder).free - free_bytes)
+
+
+async def test_a_former_leader_erases_with_far_less_room_than_its_log_takes(small_disk: Path) -> None:
+    async with opened(small_disk / "raft.db") as log:
+        await log.append(committed([entry(1, data=b"secret" * 100)]))
+        for index in range(2, 30):
+            await log.append(committed([entry(index, data=bytes(MEBIBYTE))]))
+            await log.checkpoint_if_due()
+        await log.append([AppendRequest(entries=[entry(30)])])
+        await log.rewrite({})  # empties the write-ahead log, whose room would count
+        await log.append(committed([entry(30, term=2)]))
+        await asyncio.to_thread(leave_free, small_disk, MEBIBYTE // 4)
+
+        await log.rewrite({1: b""})
+
+        assert b"secret" not in await asyncio.to_thread(read_outside, small_disk)
+
+
+async def test_appends_go_on_while_an_erasure_waits_for_room(small_disk: Path) -> None:
+    guard = HeldGuard(small_disk)
+    async with opened(small_disk / "raft.db") as log, asyncio.timeout(DEADLINE_S), asyncio.TaskGroup() as tasks:
+        log.retry_on_full_disk(guard)
+        await log.append(committed([entry(1, data=b"secret" * MEBIBYTE)]))
+        await log.rewrite({})
+        await asyncio.to_thread(leave_free, small_disk, MEBIBYTE)
+        erasure = tasks.create_task(log.rewrite({1: b""}))
+        await guard.is_waiting.wait()
+
+        await log.append(committed([entry(2)]))
+
+        assert not erasure.done()
+        await asyncio.to_thread((small_disk / "filler").unlink)
+        guard.has_room.set()
+    assert b"secret" not in await asyncio.to_thread(read_outside, small_disk)
 
 
 async def test_read_models_wait_for_free_space_and_serve_reads_meanwhile(small_disk: Path) -> None:

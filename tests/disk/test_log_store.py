@@ -8,6 +8,7 @@ import os
 import random
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
+from itertools import count
 from pathlib import Path
 
 import pytest
@@ -25,6 +26,7 @@ from tests.disk.crash_vfs import PATH, mount, mounted, run_sync
 from tests.disk.faulty_disk import Disk, Fault
 from tests.disk.trial import WAL, Image, Trial, explained
 from tests.log.logs import committed, entry, run, snapshot_at
+from tests.log.moved_rows import SECRET, History, draw_history, write_as_last_release
 
 FIRST_SEED = int(os.environ.get("DISK_SEED", "1"))
 SEEDS_PER_TEST = 40
@@ -118,6 +120,51 @@ def test_what_was_erased_does_not_come_back_in_a_power_cut(seed: int) -> None:
         disk.cut_power()
 
     assert b"secret" not in b"".join(disk.snapshot_files().values())
+
+
+def erase_with_a_fault(disk: Disk, history: History, fault: Fault, step: int, *, plays_history: bool) -> None:
+    """Let one process erase all secrets, unless the fault ends it."""
+    disk.start_process(Fault.NONE, 0)
+    log = opened()
+    if plays_history:
+        run_sync(history.play(log))
+    disk.start_process(fault, step)
+    with suppress(StorageError):
+        run_sync(log.rewrite(history.erasure))
+    disk.is_dead = True
+    with suppress(StorageError):
+        run_sync(log.close())
+
+
+@pytest.mark.node
+@pytest.mark.parametrize("fault", [Fault.KILL, Fault.POWER_CUT, Fault.SYNC_FAILS])
+@pytest.mark.parametrize(("kind", "is_of_last_release"), [("truncation", False), ("shortening", True)])
+def test_no_copy_of_a_moved_row_outlives_an_erasure_that_is_repeated_after_a_fault_at_any_step(
+    tmp_path: Path, fault: Fault, kind: str, *, is_of_last_release: bool
+) -> None:
+    history = draw_history(kind)
+    write_as_last_release(tmp_path / "raft.db", history)
+    files = {PATH.as_posix(): (tmp_path / "raft.db").read_bytes()} if is_of_last_release else {}
+    for step in count():
+        disk = Disk(random.Random(step), 4096)
+        with mount(disk, checkpoint_pages=1000, rewrite_entries_max=256):
+            disk.roll_back(files)
+            erase_with_a_fault(disk, history, fault, step, plays_history=not is_of_last_release)
+            has_struck = disk.has_struck
+            if fault is Fault.POWER_CUT:
+                disk.cut_power()
+
+            erase_with_a_fault(disk, history, Fault.NONE, 0, plays_history=False)
+            disk.cut_power()
+
+            assert SECRET.findall(b"".join(disk.snapshot_files().values())) == [], step
+            disk.start_process(Fault.NONE, 0)
+            log = opened()
+            assert (run_sync(log.verify()), log.last_index()) == ([], history.last_index)
+            run_sync(log.close())
+        if not has_struck:
+            assert step > 20
+            return
 
 
 @pytest.mark.parametrize("seed", range(40))

@@ -102,9 +102,8 @@ class Trial:
         return self.seed % 2 == 1
 
     def _possible_after_opening(self, candidates: Sequence[Contents]) -> list[Contents]:
-        """Return the possible contents after opening a log that held one of `candidates`; a rebuild clears `rebuild_due`."""
-        rebuilt = [replace(one, rebuild_due=False) for one in candidates] if self._reclaims_space else []
-        return [one.opened() for one in (*candidates, *rebuilt)]
+        """Return the possible contents after opening a log that held one of `candidates`."""
+        return [one.opened() for one in candidates]
 
     def _damage(self, members: ConfState | None) -> None:
         """Flip a bit in a file or in one read, or restore older files; the log must then be intact or refuse to open.
@@ -200,11 +199,20 @@ class Trial:
             (now,) = self.allowed
             if self._rng.random() < 0.2:
                 log.trim_cache(now.commit)
-            if self._rng.random() < 0.3:
-                run_sync(log.checkpoint_if_due())
+            if self._rng.random() < 0.3 and not self._checkpoint(log):
+                return
             change = self._script.change(now)
             if not self._do(log, change):
                 return
+
+    def _checkpoint(self, log: SqliteLog) -> bool:
+        """Let the log checkpoint and scrub, which changes no contents; return whether it is still usable."""
+        try:
+            run_sync(log.checkpoint_if_due())
+        except FatalError as error:
+            self._expect_injected_fault("checkpoint", error)
+            return False
+        return True
 
     def _do(self, log: SqliteLog, change: Change) -> bool:
         """Apply `change`; return whether the log is still usable."""

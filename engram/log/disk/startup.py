@@ -12,8 +12,14 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from engram.disk import files as disk
-from engram.disk.database import Connection, Database, count_recovered_frames, get_wal_path, try_read_database
-from engram.disk.vacuum import read_file_bytes
+from engram.disk.database import (
+    Connection,
+    Database,
+    count_recovered_frames,
+    get_wal_path,
+    read_file_bytes,
+    try_read_database,
+)
 from engram.errors import ConfigError, CorruptionError
 from engram.log.consensus.types import ConfState
 from engram.log.disk import rows, snapshot_staging
@@ -166,23 +172,21 @@ def _check_file(connection: Connection, state: LogState, full_check_bytes_max: i
     return unchecked_up_to
 
 
-async def reclaim_free_space(database: Database, loaded: LoadedLog) -> LoadedLog:
+async def reclaim_free_space(database: Database) -> None:
     """Rebuild the file if most of it is free space left by erased entries; nothing else ever shrinks it.
 
     This runs at startup, since later all writes would have to wait for it. It is skipped if a second copy does not fit on the disk.
     """
-    state = await database.run(partial(_vacuum_if_worthwhile, folder=database.path.parent, state=loaded.state))
-    if state is None:
-        return loaded
-    await database.truncate_wal()
-    return loaded._replace(state=state)
+    if await database.run(partial(_vacuum_if_worthwhile, folder=database.path.parent)):
+        await database.truncate_wal()
 
 
-def _vacuum_if_worthwhile(connection: Connection, folder: Path, state: LogState) -> LogState | None:
+def _vacuum_if_worthwhile(connection: Connection, folder: Path) -> bool:
     entries_bytes = rows.estimate_rebuild_bytes(connection)
     if not entries_bytes or disk.free_bytes(folder) < _REBUILD_SPACE_FACTOR * entries_bytes:
-        return None
-    return rows.vacuum(connection, state)
+        return False
+    rows.vacuum(connection)
+    return True
 
 
 def load_read_only(connection: Connection) -> LoadedLog:

@@ -71,7 +71,7 @@ def plan_appends(state: LogState, appends: Iterable[AppendRequest]) -> WritePlan
         vote=vote,
         commit=commit,
         last_index=last_index,
-        rebuild_due=state.rebuild_due or truncate_from is not None,
+        scrub_due=state.scrub_due or truncate_from is not None,
     )
     return WritePlan(truncate_from, added, new_state)
 
@@ -138,7 +138,7 @@ def state_after_snapshot(state: LogState, snapshot: Snapshot, hard_state: HardSt
         base_term=meta.term,
         base_members=meta.conf_state,
         base_book=decode_address_book(snapshot.data),
-        rebuild_due=state.rebuild_due or state.last_index > state.commit,
+        scrub_due=state.scrub_due or state.last_index > state.commit,
     )
 
 

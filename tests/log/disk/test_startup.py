@@ -36,7 +36,7 @@ OLD_STATE = LogState(
     base_index=6,
     base_term=1,
     base_members=ConfState(voters=(1,)),
-    rebuild_due=True,
+    scrub_due=True,
 )
 
 
@@ -121,7 +121,7 @@ async def test_a_log_of_the_old_format_is_brought_up_to_date_and_loses_nothing(p
             state = log.state
             assert (state.store_id, state.cluster_id, state.boot_epoch, state.base_book) == ("old", "", epoch, {})
             assert log.initial_state() == (HardState(term=3, vote=1, commit=8), ConfState(voters=(1,)))
-            assert (log.first_index(), log.last_index(), state.rebuild_due) == (7, 9, True)
+            assert (log.first_index(), log.last_index(), state.scrub_due) == (7, 9, True)
             assert await retained(log) == run(2, 9)
     async with opened(path, read_only=True) as log:
         assert await log.verify() == []

@@ -32,5 +32,5 @@ def test_nothing_beyond_the_log_is_committed(commit: int) -> None:
 
 
 def test_a_truncation_asks_for_a_rebuild_at_the_next_erasure() -> None:
-    assert not plan_appends(STATE, [AppendRequest(entries=run(7, 8, term=3))]).state.rebuild_due
-    assert plan_appends(STATE, [AppendRequest(entries=run(6, 6, term=3))]).state.rebuild_due
+    assert not plan_appends(STATE, [AppendRequest(entries=run(7, 8, term=3))]).state.scrub_due
+    assert plan_appends(STATE, [AppendRequest(entries=run(6, 6, term=3))]).state.scrub_due
