@@ -31,7 +31,7 @@ from tests.deadlines import DEADLINE_S, wait_until
 from tests.disk.held_guard import HeldGuard
 from tests.log.logs import committed, entry, opened, read_outside
 from tests.node.test_server import request
-from tests.projections.histories import appended, apply, deferring_store, to_entries
+from tests.projections.histories import appended, apply, deferring_store, session_deleted, to_entries
 from tests.server_process import ServerProcess
 from tests.writes.test_recorder import ACCEPTED, EVENT, FixedVerdicts, OneNodeLog, StoppedClock
 
@@ -204,6 +204,28 @@ async def test_appends_go_on_while_an_erasure_waits_for_room(small_disk: Path) -
         await asyncio.to_thread((small_disk / "filler").unlink)
         guard.has_room.set()
     assert b"secret" not in await asyncio.to_thread(read_outside, small_disk)
+
+
+async def test_entries_are_applied_while_an_erasure_of_the_read_models_waits_for_room(small_disk: Path) -> None:
+    guard = HeldGuard(small_disk)
+    store = await PrimaryStore.open(small_disk / "projections.db", space_guard=guard)
+    long_messages = [appended(f"m{number}", "x" * 200_000) for number in range(40)]
+    entries = to_entries([*long_messages, session_deleted(), appended("later", session_id="t")])
+    await store.apply(entries[:40])
+    await store.apply(entries[40:41])
+    assert await store.scrub_deleted_data()
+    await asyncio.to_thread(leave_free, small_disk, MEBIBYTE)
+
+    async with asyncio.timeout(DEADLINE_S), asyncio.TaskGroup() as tasks:
+        erasure = tasks.create_task(store.blank_leftover_contents(range(1, 41)))
+        await guard.is_waiting.wait()
+        await store.apply(entries[41:])
+
+        assert not erasure.done()
+        await asyncio.to_thread((small_disk / "filler").unlink)
+        guard.has_room.set()
+    assert store.applied_index == 42
+    await store.close()
 
 
 async def test_read_models_wait_for_free_space_and_serve_reads_meanwhile(small_disk: Path) -> None:

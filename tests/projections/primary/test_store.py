@@ -25,6 +25,7 @@ from engram.projections.primary.queries import StoreCounts
 from engram.projections.primary.rows import EmbeddingSpace, RecallBlob, VectorRow
 from engram.projections.primary.store import PrimaryStore
 from engram.projections.state_machine.rules import DELETED
+from tests.deadlines import DEADLINE_S
 from tests.projections.histories import (
     Entry,
     appended,
@@ -632,6 +633,26 @@ async def test_while_deleted_pages_wait_for_a_long_read_others_write(tmp_path: P
     assert await scrubbing
     assert still_waits
     assert store.applied_index == 10
+    await store.close()
+
+
+@pytest.mark.slow
+async def test_a_read_that_outlasts_the_wait_for_it_holds_no_write(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("engram.projections.primary.db_file.BUSY_TIMEOUT_S", 2 * DEADLINE_S)
+    store = await open_store(tmp_path)  # its writer would wait that long for a reader
+    monkeypatch.setattr("engram.projections.primary.db_file.BUSY_TIMEOUT_S", 0.05)
+    entries = to_entries([appended("m1"), appended("m2")])
+    await apply(store, entries[:1])
+    with closing(sqlite3.connect(store.path, isolation_level=None)) as reader:
+        reader.executescript("BEGIN; SELECT count(*) FROM state")
+        await apply(store, entries[1:])
+
+        async with asyncio.timeout(DEADLINE_S):
+            assert not await store.scrub_deleted_data()
+
+    assert await store.scrub_deleted_data()
     await store.close()
 
 
