@@ -105,10 +105,12 @@ async def test_large_deletion_is_blanked_in_parts_with_little_disk_space(store: 
     at_the_fold = await asyncio.to_thread(wal_bytes, store)
 
     findings = await check_file(store)
+    next_part = await store.run_query(partial(erase_messages.find_orphaned_contents, log_indexes=range(1, 70)))
     while await Eraser.offline(log, store).erase_log_batch():
         pass
 
     assert (await store.counts()).messages == 1
+    assert 0 < len(next_part) < 20, "of some 50 that are left"
     assert findings == [], "the eraser is at it"
     assert at_the_fold < 6 * 1024 * 1024, "of 18 MB"
     assert await store.run_query(partial(erase_messages.find_orphaned_contents, log_indexes=range(1, 70))) == []

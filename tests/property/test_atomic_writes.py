@@ -106,6 +106,7 @@ async def prepare_log(path: Path) -> None:
 async def read_log_content(path: Path) -> tuple[object, ...]:
     """Return what a run that begins now finds."""
     async with opened(path) as log:
+        await log.check_history()  # it finishes a scrub that was due
         state = replace(log.state, boot_epoch=0)
         return state, await retained(log), log.staged_index, log.snapshot(), log.first_index()
 

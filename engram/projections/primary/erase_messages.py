@@ -7,10 +7,13 @@ contents through their messages.
 """
 
 from collections.abc import Collection, Iterable, Sequence
+from contextlib import closing
+from operator import itemgetter
 from typing import Final
 
 import msgspec
 
+from engram.disk.batches import take_batch
 from engram.disk.database import Connection
 from engram.projections.state_machine.state import ENTRY_BITS
 
@@ -43,7 +46,8 @@ UPDATE contents SET name = NULL, text = '', metadata = NULL, data = NULL, origin
 WHERE slot IN (SELECT value FROM json_each(?))
 """
 _ORPHANED_CONTENTS: Final = f"""
-SELECT c.slot FROM json_each(?) AS entry CROSS JOIN contents c
+SELECT c.slot, length(c.text) + ifnull(length(c.data), 0) + ifnull(length(c.original), 0)
+FROM json_each(?) AS entry CROSS JOIN contents c
   ON c.slot >= entry.value << {ENTRY_BITS} AND c.slot < (entry.value + 1) << {ENTRY_BITS}
 WHERE (c.text <> '' OR coalesce(c.name, c.metadata, c.data, c.original) IS NOT NULL)
   AND NOT EXISTS (SELECT 1 FROM messages m WHERE m.slot = c.slot)
@@ -110,7 +114,9 @@ def blank_contents(connection: Connection, slots: Sequence[int]) -> None:
 def find_orphaned_contents(connection: Connection, log_indexes: Collection[int]) -> list[int]:
     """Return up to one part of the slots in the entries at `log_indexes` that have content but no message."""
     entries = msgspec.json.encode(sorted(log_indexes)).decode()
-    return [slot for (slot,) in connection.execute(_ORPHANED_CONTENTS, (entries, PART_ROWS))]
+    # SQLite reads each text that it compares, and the look-ups of writes wait for this connection.
+    with closing(connection.execute(_ORPHANED_CONTENTS, (entries, PART_ROWS))) as cursor:
+        return [slot for slot, _ in take_batch(cursor, measure=itemgetter(1))]
 
 
 def _count_free_pages(connection: Connection) -> int:
