@@ -31,6 +31,8 @@ EngramError
     ImportStoppedError            an import stopped, and at which line
     FatalError                    stop the node
         CorruptionError           stored data is damaged
+            LostEntriesError      the log lacks entries that it once had
+            DivergedLogError      this member has committed other entries than its leader
         StorageError              the disk failed
             NoRoomError           it is full; the write had no effect
             FolderLockedError     another process uses the data folder
@@ -270,6 +272,18 @@ class CorruptionError(FatalError):
     """Stored data is damaged. The message names the location."""
 
     code = "corruption"
+
+
+class LostEntriesError(CorruptionError):
+    """The log lacks entries that it once had: a file is missing, cut short or older than the others. The message says how to go on."""
+
+    code = "lost_entries"
+
+
+class DivergedLogError(CorruptionError):
+    """This member has committed entries that its leader lacks, so its data folder may hold the only copy of acknowledged writes."""
+
+    code = "diverged_log"
 
 
 class StorageError(FatalError):

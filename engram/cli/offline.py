@@ -1,70 +1,63 @@
 """Access to the log and the read models in the data folder of a stopped node."""
 
 import asyncio
+import logging
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
+from functools import partial
 from pathlib import Path
 
 from engram.cli.progress import ProgressReporter
 from engram.disk.database import sqlite_files
-from engram.errors import ConfigError, CorruptionError, StorageError
+from engram.errors import ConfigError
 from engram.log.consensus.types import ConfState
+from engram.log.disk.completeness import LogEnd, LogEndCheck
 from engram.log.disk.restore import discard_unfinished
 from engram.log.disk.sqlite import SqliteLog
+from engram.node.lost_entries import LossGuard, find_loss_in_log
 from engram.node.offline_log import OfflineLog
 from engram.node.storage import open_log as open_log_of
 from engram.projections.eraser import Eraser
 from engram.projections.lance.table_name import is_inside_folder
 from engram.projections.maintenance.replay import replay_up_to
-from engram.projections.primary.db_file import open_reader
 from engram.projections.primary.store import PrimaryStore
 from engram.settings.config import Config
 
+_log = logging.getLogger(__name__)
+
 
 @asynccontextmanager
-async def open_log(config: Config, *, read_only: bool) -> AsyncIterator[SqliteLog]:
+async def open_log(
+    config: Config, *, read_only: bool, check_end: LogEndCheck | None = None
+) -> AsyncIterator[SqliteLog]:
     """Open an existing log. Unless `read_only`, it is checked first, and no node can start meanwhile.
 
+    A log that lacks entries is refused for writing: a rebuild would erase the last copy of them, and a backup would lack them. A
+    reader gets a warning instead, unless it has its own `check_end`.
+
     Raises:
-        ConfigError: There is no log, or it lacks entries that the read models have.
+        ConfigError: There is no log.
         StorageError: A node has it open, or the disk failed.
-        CorruptionError: It is damaged; never when `read_only`.
+        CorruptionError: It is damaged, or lacks entries.
     """
     if not await asyncio.to_thread(config.log_path.exists):
         raise ConfigError(
             f"there is no log at {config.log_path}; --data-dir, ENGRAM_DATA_DIR and RAFT_DB_PATH set its location"
         )
-    log = await open_log_of(config, read_only=read_only)
+    loss_guard = LossGuard(config)
+    default_check = partial(_warn_of_loss, config) if read_only else loss_guard.check_log
+    log = await open_log_of(config, check_end or default_check, read_only=read_only)
     try:
         if not read_only:
-            await _check_log_is_complete(config, log.state.last_index)
+            await loss_guard.check_read_models(log)
         yield log
     finally:
         await log.close()
 
 
-async def _check_log_is_complete(config: Config, last_index: int) -> None:
-    """Refuse a log that was lost or put back: a rebuild would erase the last copy of the data, and a backup would lack it."""
-    applied_index = await _read_applied_index(config.projections_path)
-    if applied_index > last_index:
-        raise ConfigError(
-            f"{config.log_path} ends at entry {last_index}, but {config.projections_path} has entries up to {applied_index} "
-            "and may be the only copy of them. Check RAFT_DB_PATH and its disk, or restore a backup. To go on with this log, "
-            f"move {config.projections_path} away"
-        )
-
-
-async def _read_applied_index(path: Path) -> int:
-    """Return 0 for missing or damaged read models. `PrimaryStore.open` would delete a file that it cannot continue."""
-    try:
-        reader = await open_reader(path)
-        try:
-            row = await reader.run(lambda connection: connection.execute("SELECT applied_index FROM state").fetchone())
-        finally:
-            await reader.close()
-    except CorruptionError, StorageError:
-        return 0
-    return int(row[0]) if row else 0
+def _warn_of_loss(config: Config, end: LogEnd) -> None:
+    if (loss := find_loss_in_log(config, end)) is not None:
+        _log.warning("the log is incomplete: %s", loss.cause)
 
 
 def committed_prefix(log: SqliteLog) -> OfflineLog:

@@ -196,16 +196,15 @@ class Database(aiosqlite.Connection):
             await self.close()
 
     async def close_keeping_wal(self) -> None:
-        """Close the file's only connection, but keep the write-ahead log, which SQLite would delete.
+        """Close the file's only connection, without the checkpoint after which SQLite would delete the write-ahead log.
 
         Raises:
             StorageError: The disk failed.
         """
 
         def close(connection: Connection) -> None:
-            # SQLite checkpoints the log through its open handle, and then deletes it by name.
-            with disk.prevent_deletion(get_wal_path(self.path)):
-                connection.close()
+            connection.setconfig(sqlite3.SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE)
+            connection.close()
 
         await self._execute(close, self._connection)
 

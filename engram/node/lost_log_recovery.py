@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Final
 
 from engram.disk import files as disk
-from engram.disk.free_space import FreeSpaceGuard
+from engram.disk.database import sqlite_files
 from engram.errors import NotReadyError
 from engram.log.disk.sqlite import SqliteLog
 from engram.projections.primary import db_file
@@ -24,18 +24,18 @@ WAIT_S: Final = 60.0
 _log = logging.getLogger(__name__)
 
 
-async def open_store(log: SqliteLog, path: Path, *, is_member: bool, space_guard: FreeSpaceGuard) -> PrimaryStore:
-    """Open the read models at `path`; those of a member without a log are set aside."""
-    store = await PrimaryStore.open(path, space_guard=space_guard)
-    if not is_member or log.state.last_index or not store.applied_index:
-        return store
+async def set_aside_orphaned_store(log: SqliteLog, path: Path) -> None:
+    """Set the read models at `path` aside if they have entries, and their member's log has none."""
+    if log.state.last_index:
+        return
+    applied_index, _ = await db_file.read_applied_entry(path)
+    if not applied_index:
+        return
     _log.warning(
         "the log of this member is empty, and its read models are not: they are set aside until the leader has replaced the member",
-        extra={"applied_index": store.applied_index, "file": str(_orphaned_store_path(path))},
+        extra={"applied_index": applied_index, "file": str(_orphaned_store_path(path))},
     )
-    await store.close()
-    await asyncio.to_thread(disk.move_durably, path, _orphaned_store_path(path))
-    return await PrimaryStore.open(path, space_guard=space_guard)
+    await asyncio.to_thread(_move_with_sidecars, path, _orphaned_store_path(path))
 
 
 async def delete_orphaned_store(store: PrimaryStore, projector: Projector) -> None:
@@ -46,6 +46,13 @@ async def delete_orphaned_store(store: PrimaryStore, projector: Projector) -> No
         with suppress(NotReadyError):
             await projector.wait_applied(1, timeout_s=WAIT_S)
     await asyncio.to_thread(db_file.delete_file, _orphaned_store_path(store.path))
+
+
+def _move_with_sidecars(path: Path, target: Path) -> None:
+    db_file.delete_file(target)
+    for source, destination in zip(sqlite_files(path), sqlite_files(target), strict=True):
+        if source.exists():
+            disk.move_durably(source, destination)
 
 
 def _orphaned_store_path(path: Path) -> Path:

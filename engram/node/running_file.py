@@ -14,14 +14,18 @@ FILE_NAME: Final = "running"
 _log = logging.getLogger(__name__)
 
 
+def was_killed(folder: Path) -> bool:
+    """Return whether the last run has left its mark. The folder must be locked."""
+    return (folder / FILE_NAME).exists()
+
+
 @contextmanager
 def mark_running(folder: Path) -> Iterator[None]:
     """Warn if the last run has left its mark, and keep this one's for the time of the block. The folder must be locked."""
-    path = folder / FILE_NAME
-    if path.exists():
+    if was_killed(folder):
         _log.warning(
             "the last run of this node did not end cleanly: it was killed, perhaps for lack of memory, or the machine "
             "stopped; acknowledged writes are safe"
         )
-    with publish_file(path, ""):
+    with publish_file(folder / FILE_NAME, ""):
         yield

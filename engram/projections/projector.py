@@ -11,7 +11,7 @@ from contextlib import suppress
 from itertools import count
 from typing import Protocol
 
-from engram.errors import CorruptionError, NoLeaderError, NoRoomError, NotReadyError, TimedOutError
+from engram.errors import NoLeaderError, NoRoomError, NotReadyError, TimedOutError
 from engram.projections.entries import LogEntry, ReadableLog
 from engram.projections.primary.store import PrimaryStore
 from engram.projections.state_machine.state import Verdict
@@ -24,14 +24,6 @@ BATCH_DELAY_LAG_MAX = 256
 
 CATCH_UP_TIMEOUT_S = 0.100
 """How long a read without an index waits: it need not see the latest entry, and the leader may be gone."""
-
-
-class LogStatusView(Protocol):
-    """The part of the log's status that the projector looks at."""
-
-    @property
-    def last_index(self) -> int:
-        """Index of the last entry that is durable here, committed or not."""
 
 
 class LiveLog(ReadableLog, Protocol):
@@ -47,9 +39,6 @@ class LiveLog(ReadableLog, Protocol):
     @property
     def expected_commit_index(self) -> int:
         """Index of the last entry that `entries` yields now, or is about to; 0 on a node that has folded every acknowledged entry."""
-
-    def status(self) -> LogStatusView:
-        """Return the state of the log."""
 
 
 VerdictsFuture = asyncio.Future[Sequence[Verdict]]
@@ -78,11 +67,10 @@ class Projector:
         """Fold until cancelled. Then pending proposals fail with "outcome unknown".
 
         Raises:
-            CorruptionError: An entry cannot be decoded, or the store has folded another log than this one.
+            CorruptionError: An entry cannot be decoded.
             StorageError: The disk failed.
         """
         try:
-            await self._check_same_log()
             async for entries in self._log.entries(self._store.applied_index):
                 self._resolve_waiters(entries, await self._store.apply(entries))
                 if self._may_delay() and not (self._proposal_waiters or self._index_waiters):
@@ -162,27 +150,6 @@ class Projector:
         with suppress(TimeoutError):
             async with asyncio.timeout(BATCH_DELAY_S):
                 await self._has_waiters.wait()
-
-    async def _check_same_log(self) -> None:
-        """Refuse a log that is not the one which the store was folded from.
-
-        Applied entries above the known commit index are no error: after a start it is learnt anew.
-        """
-        applied_index, last_index = self._store.applied_index, self._log.status().last_index
-        if applied_index > last_index:
-            raise CorruptionError(
-                f"the read models have applied entry {applied_index}, but the log ends at {last_index}: an older state "
-                "of the log was restored; restore the newer log. To go on with this one, move projections.db away: "
-                "it may be the only copy of the later entries"
-            )
-        if applied_index == 0:
-            return
-        entries = await self._log.read(applied_index - 1, 1)
-        if entries and entries[0].index == applied_index and entries[0].term != self._store.applied_term:
-            raise CorruptionError(
-                f"the read models have applied entry {applied_index} of term {self._store.applied_term}, but the log "
-                f"has one of term {entries[0].term} there: it is another log; move projections.db away to rebuild it"
-            )
 
     def _resolve_waiters(self, entries: Sequence[LogEntry], verdicts: Sequence[Sequence[Verdict]]) -> None:
         if self._proposal_waiters:

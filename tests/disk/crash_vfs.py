@@ -208,6 +208,9 @@ class ApswConnection:
             cursor = self._connection.execute(statement, tuple(parameters))
             return Cursor(cursor, self._connection.changes())
 
+    def setconfig(self, option: int) -> None:
+        self._connection.config(option, 1)
+
     def executescript(self, script: str) -> None:
         self.execute(script)
 
@@ -303,6 +306,7 @@ def mount(
         patch.setattr(engram.disk.files, "move", partial(_move, disk))
         patch.setattr(engram.disk.files, "open_file", partial(_open_file, disk))
         patch.setattr(engram.disk.files, "free_bytes", lambda _: 1 << 40)
+        patch.setattr(engram.disk.files, "file_size_bytes", partial(_file_size_bytes, disk))
         if reclaims_space:
             patch.setattr(engram.log.disk.rows, "REBUILD_FILE_BYTES_MIN", 0)
         patch.setattr(engram.log.disk.sqlite, "Database", DiskDatabase)
@@ -359,7 +363,6 @@ def mount_read_models(disk: Disk) -> Iterator[DiskPath]:
         patch.setattr(sqlite3, "connect", connect)
         patch.setattr(os, "access", lambda *_: True)  # a failed open asks, and here it runs on the event loop
         patch.setattr(engram.disk.files, "remove", remove)
-        patch.setattr(engram.disk.files, "file_size_bytes", lambda path: len(disk.files[path.as_posix()].view))
         patch.setattr(db_file, "InlineWriter", _DiskWriter)
         patch.setattr(db_file, "InlineReader", _DiskReader)
         patch.setattr(db_file, "_READER_SETTINGS", ())
@@ -439,6 +442,11 @@ def _open_file(disk: Disk, path: PurePath, *, create: bool = False) -> _PlainFil
         with _as_storage():
             disk.create(name)
     return _PlainFile(disk, disk.files[name])
+
+
+def _file_size_bytes(disk: Disk, path: PurePath) -> int:
+    file = disk.files.get(path.as_posix())
+    return 0 if file is None else len(file.view)
 
 
 def _move(disk: Disk, path: PurePath, target: PurePath) -> None:

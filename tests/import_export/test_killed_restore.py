@@ -86,5 +86,5 @@ async def test_a_killed_restore_leaves_no_log_or_all_of_it(tmp_path: Path) -> No
     last = restore(file, data_dir)
     _, stderr = last.communicate()
     assert last.returncode == 0, stderr
-    assert [path.name for path in log_path.parent.iterdir()] == ["engram.db"]
+    assert not list(log_path.parent.glob("*.restoring*"))
     assert await last_index(log_path) == ROWS

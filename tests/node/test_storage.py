@@ -5,6 +5,7 @@ from pathlib import Path
 import pytest
 
 from engram.errors import ConfigError
+from engram.log.disk.completeness import refuse_loss
 from engram.node.storage import open_log, open_node_storage
 from engram.observability.metrics import Metrics
 from engram.settings.config import Config
@@ -16,30 +17,30 @@ def config(folder: Path, **settings: str) -> Config:
 
 
 async def test_log_of_a_cluster_member_is_not_opened_standalone(tmp_path: Path) -> None:
-    log = await open_log(config(tmp_path, NODE_ID="1", RAFT_ADDR="127.0.0.1:9001"))
+    log = await open_log(config(tmp_path, NODE_ID="1", RAFT_ADDR="127.0.0.1:9001"), refuse_loss)
     await log.join_cluster("c1")
     await log.close()
 
     with pytest.raises(ConfigError, match="belongs to node 1 of cluster c1: set NODE_ID"):
-        await open_log(config(tmp_path))
+        await open_log(config(tmp_path), refuse_loss)
 
-    reopened = await open_log(config(tmp_path, NODE_ID="1", RAFT_ADDR="127.0.0.1:9001"))
+    reopened = await open_log(config(tmp_path, NODE_ID="1", RAFT_ADDR="127.0.0.1:9001"), refuse_loss)
     await reopened.close()
 
 
 async def test_the_log_of_another_node_is_not_opened(tmp_path: Path) -> None:
-    log = await open_log(config(tmp_path, NODE_ID="1", RAFT_ADDR="127.0.0.1:9001"))
+    log = await open_log(config(tmp_path, NODE_ID="1", RAFT_ADDR="127.0.0.1:9001"), refuse_loss)
     await log.close()
 
     with pytest.raises(ConfigError, match="node 1; this is node 2"):
-        await open_log(config(tmp_path, NODE_ID="2", RAFT_ADDR="127.0.0.1:9001"))
+        await open_log(config(tmp_path, NODE_ID="2", RAFT_ADDR="127.0.0.1:9001"), refuse_loss)
 
 
 async def test_a_node_that_ran_alone_may_join(tmp_path: Path) -> None:
-    alone = await open_log(config(tmp_path))
+    alone = await open_log(config(tmp_path), refuse_loss)
     await alone.close()
 
-    joining = await open_log(config(tmp_path, NODE_ID="1", RAFT_ADDR="127.0.0.1:9001"))
+    joining = await open_log(config(tmp_path, NODE_ID="1", RAFT_ADDR="127.0.0.1:9001"), refuse_loss)
 
     assert joining.state.base_members.voters == (1,)
     await joining.close()

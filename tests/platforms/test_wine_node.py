@@ -290,12 +290,12 @@ def test_a_flush_keeps_a_last_byte_that_would_end_a_text(windows: Windows) -> No
 
 
 def test_a_file_that_another_program_holds_for_a_moment_is_still_moved_and_removed(windows: Windows) -> None:
-    for name in ("old", "new", "gone", "folder/file", "wal"):
+    for name in ("old", "new", "gone", "folder/file"):
         (windows.home / name).parent.mkdir(exist_ok=True)
         (windows.home / name).write_text(name)
 
     windows.run_python(textwrap.dedent("""
-        import contextlib, threading
+        import threading
         from pathlib import Path
         from engram.disk import files as disk
 
@@ -306,11 +306,9 @@ def test_a_file_that_another_program_holds_for_a_moment_is_still_moved_and_remov
         disk.move(Path("new"), hold("old"))
         disk.remove(hold("gone"))
         disk.remove_all(hold("folder/file").parent)
-        with disk.prevent_deletion(Path("wal")), contextlib.suppress(PermissionError):
-            Path("wal").unlink()
     """))  # fmt: skip
 
-    assert {path.name: path.read_text() for path in windows.home.iterdir()} == {"old": "new", "wal": "wal"}
+    assert {path.name: path.read_text() for path in windows.home.iterdir()} == {"old": "new"}
 
 
 def test_lancedb_can_be_at_a_file_uri(windows: Windows) -> None:

@@ -163,23 +163,6 @@ def futures_alive() -> int:
     return sum(type(one) is asyncio.Future for one in gc.get_objects())
 
 
-async def test_a_store_that_is_ahead_of_the_log_is_not_used(store: PrimaryStore) -> None:
-    entries = to_entries([appended("m1"), appended("m2"), appended("m3")])
-    await store.apply(entries)
-
-    with pytest.raises(CorruptionError, match="have applied entry 3, but the log ends at 2"):
-        await Projector(MemoryLog(entries[:2]), store).run()
-
-
-async def test_a_store_that_was_folded_from_another_log_is_not_used(store: PrimaryStore) -> None:
-    await store.apply(to_entries([appended("m1")]))
-    another = MemoryLog()
-    another.append(appended("m1"), term=9)
-
-    with pytest.raises(CorruptionError, match="of term 1, but the log has one of term 9"):
-        await Projector(another, store).run()
-
-
 class LateCommitLog(MemoryLog):
     """A log right after a start: durable entries are there, but not known to be committed yet."""
 

@@ -17,7 +17,7 @@ from engram.api.route import READ_PROBLEMS, WRITE_PROBLEMS, Route
 from engram.api.routes import ROUTES
 from engram.api.schemas.resources import INDEX_MAX
 from engram.cli.registry import exit_code
-from engram.errors import ConfigError, CorruptionError, StorageError
+from engram.errors import ConfigError, CorruptionError, DivergedLogError, LostEntriesError, StorageError
 from engram.limits import TEXT_BYTES_MAX
 from tools.reference.markup import escape_markdown, join_page, render_table
 
@@ -59,7 +59,7 @@ _ERROR_GUIDES = {
     "[conventions](api.md)": ("not_leader", "foreign_index", "session_conflict", "too_large", "answer_too_large"),
 }
 
-_FATAL_ERRORS = (ConfigError, CorruptionError, StorageError)
+_FATAL_ERRORS = (ConfigError, CorruptionError, LostEntriesError, DivergedLogError, StorageError)
 
 _ROUTES_INTRODUCTION = f"""\
 Every route of the HTTP API, by subject, and then the [schemas](#schemas) of their bodies. Read the

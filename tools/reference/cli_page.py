@@ -30,7 +30,7 @@ Run `engram COMMAND` or `python -m engram COMMAND`. `engram COMMAND --help` prin
 |---|---|
 | 0 | Success. |
 | 1 | The data is damaged, the node had to stop, an address is in use or not yet available, the model hub is down, or a node refused the request. |
-| 2 | The settings or the arguments are invalid. |
+| 2 | The settings or the arguments are invalid, or the log lacks entries or differs from the leader's. |
 | 130 | Interrupted with Ctrl-C. |"""
 
 _GUIDES = {

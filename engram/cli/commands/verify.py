@@ -8,6 +8,7 @@ import asyncio
 import shutil
 from collections.abc import AsyncIterator, Callable, Iterator, Mapping, Sequence
 from contextlib import asynccontextmanager, contextmanager
+from functools import partial
 from pathlib import Path
 from typing import Final
 
@@ -15,8 +16,10 @@ from engram.cli.offline import committed_prefix, open_log
 from engram.cli.progress import ProgressReporter
 from engram.disk.database import sqlite_files
 from engram.errors import CorruptionError
+from engram.log.disk.completeness import LogEnd
 from engram.log.disk.sqlite import SqliteLog
 from engram.node.embedder_setup import stored_vector_space
+from engram.node.lost_entries import explain_loss, find_loss_in_log, find_loss_in_read_models
 from engram.node.offline_log import OfflineLog
 from engram.node.storage import open_configured_redis
 from engram.projections.lance.store import LanceError
@@ -60,9 +63,10 @@ async def run(config: Config, progress: ProgressReporter) -> int:
         ConfigError, StorageError: It cannot be checked.
     """
     job = ConsoleJob(progress)
-    async with open_log(config, read_only=True) as log:
+    problems: list[str] = []
+    async with open_log(config, read_only=True, check_end=partial(_check_log_end, config, problems)) as log:
         progress.report(f"checking {config.log_path}")
-        problems = [str(problem) for problem in await log.verify()]
+        problems.extend(map(str, await log.verify()))
         if not problems:
             state = log.state
             progress.report(
@@ -79,6 +83,11 @@ async def run(config: Config, progress: ProgressReporter) -> int:
     return 1 if problems else 0
 
 
+def _check_log_end(config: Config, problems: list[str], end: LogEnd) -> None:
+    if (loss := find_loss_in_log(config, end)) is not None:
+        problems.append(explain_loss(config, loss))
+
+
 async def _verify_projections(
     config: Config, log: SqliteLog, stored: PrimaryStore, fresh: PrimaryStore, job: ConsoleJob
 ) -> Sequence[str]:
@@ -86,9 +95,8 @@ async def _verify_projections(
     if stored.applied_index == 0:
         job.add_note("there are no read models to compare: the next start builds them from the log")
         return []
-    prefix = f"the read models have applied entry {stored.applied_index}"
-    if stored.applied_index > log.state.last_index:
-        return [f"{prefix}, but the log ends at {log.state.last_index}: another log's"]
+    if (loss := await find_loss_in_read_models(config, log, stored.applied_index, stored.applied_term)) is not None:
+        return [explain_loss(config, loss)]
     if (unapplied := committed_prefix(log).applied_index - stored.applied_index) > 0:
         job.add_note(
             f"the read models are {format_count(unapplied, 'entry')} behind the log: the next start catches up"
@@ -99,8 +107,6 @@ async def _verify_projections(
             await replay_up_to(entries.read, fresh, stored.applied_index, advance)
     except CorruptionError as error:
         return [str(error)]
-    if fresh.applied_term != stored.applied_term:
-        return [f"{prefix} of term {stored.applied_term}, the log has term {fresh.applied_term} there: another log's"]
     verification = StoreVerifier(job, entries.read, stored, clock=SystemClock(), sleep=_no_sleep)
     try:
         job.findings.extend(await check_file(stored))

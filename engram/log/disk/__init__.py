@@ -6,6 +6,6 @@
 * `tail_cache` keeps the newest entries in memory, so that Raft never waits for the disk.
 * `snapshot_staging` collects the rows of an incoming snapshot in a separate table, and installs them atomically.
 * `startup` opens, migrates and verifies the file. Before SQLite's recovery, `wal` checks that no durable frame is lost, with the
-  help of the `flush_marker` file.
+  help of the `flush_marker` file. `completeness` compares the recovered log with that file.
 * `restore` creates a log file from given entries, atomically.
 """

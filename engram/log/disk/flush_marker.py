@@ -1,8 +1,8 @@
 """A small file beside the log that records up to which position the log was durable; it stays correct after any crash.
 
-Only the last transaction in SQLite's write-ahead log needs it: the log itself proves that earlier ones were durable
-(`engram.log.disk.wal`). The marker is written after each commit is durable, and is not synced itself, so it is never ahead of the
-durable log. After a killed process it is up to date; after a power cut it may be outdated or missing.
+It shows that the last transaction in SQLite's write-ahead log is damaged (`wal`), and that a whole file is missing or older
+(`completeness`). The marker is written after each commit is durable, and is synced only before the log gets shorter, so it is never ahead
+of the durable log. After a killed process it is up to date; after a power cut it may be outdated or missing.
 
 Everything here runs in the database's thread.
 """
@@ -20,29 +20,33 @@ from engram.errors import StorageError
 from engram.log.disk.wal import FRAME_HEADER_BYTES, HEADER_BYTES, WalPosition, WordPair
 
 _MAGIC = b"engM"
-_VERSION = 1
-_MARKER_LAYOUT = struct.Struct(">4sHxxIIIIIQ")
+_VERSION = 2
+_MARKER_LAYOUT = struct.Struct(">4sHxxIIIIIQQ")
+_LAYOUTS: Final = {1: struct.Struct(">4sHxxIIIIIQ"), _VERSION: _MARKER_LAYOUT}
+"""By version. Version 1 has no term."""
 _CRC = struct.Struct(">I")
 MARKER_BYTES: Final = _MARKER_LAYOUT.size + _CRC.size
 """Far smaller than a disk sector: writes are atomic as a rule, and a checksum detects torn ones."""
 
 _WAL_HEADER = struct.Struct(">8xI4xII8x")
 _FRAME_HEADER = struct.Struct(">4xIIIII")
+_NO_POSITION: Final = WalPosition((0, 0), 0, (0, 0))
 _FRAMES_PER_READ = 4
 """Frames that are read at once: enough for a commit of a few entries, whose end is then found with one read."""
 
 
 class FlushMarker(NamedTuple):
-    """A position in the write-ahead log up to which everything was durable, and the last log index at that time."""
+    """A position in the write-ahead log up to which everything was durable, and the log's last index and term at that time."""
 
     position: WalPosition
     last_index: int
+    term: int = 0
 
     def encode(self) -> bytes:
         """Return the contents of the marker file."""
         position = self.position
         data = _MARKER_LAYOUT.pack(
-            _MAGIC, _VERSION, *position.salts, position.frames, *position.checksum, self.last_index
+            _MAGIC, _VERSION, *position.salts, position.frames, *position.checksum, self.last_index, self.term
         )
         return data + _CRC.pack(google_crc32c.value(data))
 
@@ -67,14 +71,24 @@ def read_marker(path: Path) -> FlushMarker | None:
         file.close()
 
 
+def create_marker(path: Path, last_index: int, term: int) -> None:
+    """Give the closed log at `path` its flush marker; that of a removed log is replaced.
+
+    Raises:
+        StorageError: The disk failed.
+    """
+    disk.write_durably(get_marker_path(path), FlushMarker(_NO_POSITION, last_index, term).encode())
+
+
 def _decode_marker(data: bytes) -> FlushMarker | None:
-    body, crc = data[: _MARKER_LAYOUT.size], data[_MARKER_LAYOUT.size :]
-    if len(data) != MARKER_BYTES or _CRC.unpack(crc) != (google_crc32c.value(body),):
+    layout = _LAYOUTS.get(int.from_bytes(data[len(_MAGIC) : len(_MAGIC) + 2]))
+    if layout is None or not data.startswith(_MAGIC):
         return None
-    magic, version, salt, other_salt, frames, checksum, other_checksum, last_index = _MARKER_LAYOUT.unpack(body)
-    if (magic, version) != (_MAGIC, _VERSION):
+    body, crc = data[: layout.size], data[layout.size : layout.size + _CRC.size]
+    if crc != _CRC.pack(google_crc32c.value(body)):
         return None
-    return FlushMarker(WalPosition((salt, other_salt), frames, (checksum, other_checksum)), last_index)
+    _, _, salt, other_salt, frames, checksum, other_checksum, *log_end = layout.unpack(body)
+    return FlushMarker(WalPosition((salt, other_salt), frames, (checksum, other_checksum)), *log_end)
 
 
 class FlushMarkerWriter:
@@ -112,8 +126,17 @@ class FlushMarkerWriter:
             raise StorageError(f"{path}: its write-ahead log or its flush marker is missing")
         return cls(path, marker_file, wal, salts_at_open)
 
-    def record_durable(self, last_index: int) -> None:
-        """Record that all commits so far are durable, up to the log entry `last_index`.
+    def reset(self, last_index: int, term: int) -> None:
+        """Durably replace what the marker says, which may be more, by `last_index` and `term`. The log must have reached both.
+
+        Raises:
+            StorageError: The disk failed.
+        """
+        self._marker_file.write(FlushMarker(_NO_POSITION, last_index, term).encode(), 0)
+        self._marker_file.sync()
+
+    def record_durable(self, last_index: int, term: int) -> None:
+        """Record that all commits so far are durable, up to the log entry `last_index`, in `term`.
 
         Raises:
             StorageError: The disk failed.
@@ -124,7 +147,7 @@ class FlushMarkerWriter:
             position = self._find_last_commit()
         if position is not None:
             self._frames = position.frames
-            self._marker_file.write(FlushMarker(position, last_index).encode(), 0)
+            self._marker_file.write(FlushMarker(position, last_index, term).encode(), 0)
 
     def close(self) -> None:
         """Close the files."""

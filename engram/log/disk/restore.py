@@ -16,6 +16,7 @@ from engram.disk.database import Connection, Database, rename_durably
 from engram.errors import CorruptionError, StorageError
 from engram.log.consensus.types import ConfState, Entry
 from engram.log.disk import rows
+from engram.log.disk.flush_marker import create_marker
 from engram.log.disk.pragmas import SETTINGS
 from engram.log.disk.rows import LogState
 
@@ -42,6 +43,7 @@ async def create_log_file(path: Path, entries: AsyncIterator[Sequence[Entry]], *
     try:
         state = await _write_log_file(unfinished, build_initial_state(node_id), entries)
         await rename_durably(unfinished, path)
+        await asyncio.to_thread(create_marker, path, state.last_index, state.term)
     except BaseException:
         await asyncio.to_thread(discard_unfinished, path)
         raise

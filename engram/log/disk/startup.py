@@ -3,6 +3,7 @@
 Everything here runs in the database's thread.
 """
 
+import logging
 from contextlib import closing, suppress
 from functools import partial
 from itertools import islice
@@ -20,9 +21,10 @@ from engram.disk.database import (
     read_file_bytes,
     try_read_database,
 )
-from engram.errors import ConfigError, CorruptionError
+from engram.errors import ConfigError, CorruptionError, LostEntriesError
 from engram.log.consensus.types import ConfState
 from engram.log.disk import rows, snapshot_staging
+from engram.log.disk.completeness import LogEnd, LogEndCheck, compare_with_marker
 from engram.log.disk.flush_marker import FlushMarker, get_marker_path, read_marker
 from engram.log.disk.rows import IntegrityProblem, LogState
 from engram.log.disk.snapshot_staging import StagedRange
@@ -37,6 +39,8 @@ _PROBLEMS_MAX = 1000
 
 _REBUILD_SPACE_FACTOR = 4
 """Free disk space that a rebuild needs, as a multiple of the entries' size: new pages may be half full, and some space must remain."""
+
+_log = logging.getLogger(__name__)
 
 
 class _DatabaseFile:
@@ -58,27 +62,50 @@ class _DatabaseFile:
 
 
 class WalRecoveryCheck:
-    """Predicts what SQLite recovers from the write-ahead log of the file at `path`, and checks the outcome."""
+    """Predicts what SQLite recovers from the write-ahead log of the file at `path`, and checks the outcome.
 
-    def __init__(self, path: Path) -> None:
+    `check_end` is told where the log ends, as early as a loss is known.
+    """
+
+    def __init__(self, path: Path, check_end: LogEndCheck) -> None:
         self._path = path
+        self._check_end = check_end
+        self._marker: FlushMarker | None = None
+        self._has_file = self._is_end_checked = False
         self.wal_end = WalEnd(None, 0)
 
-    def inspect_wal(self) -> None:
-        """Read the write-ahead log, before SQLite does.
+    def inspect_files(self) -> None:
+        """Read the flush marker and the write-ahead log, before SQLite does. Raises what `check_end` does.
 
         Raises:
-            CorruptionError: Something that was durable could not be read; the message names the first such entry.
+            CorruptionError: Nothing of the log can be read.
             StorageError: Another process has the log open, or the disk failed.
         """
-        wal = disk.open_file(get_wal_path(self._path))
-        if wal is None or not self._path.exists():
+        marker = self._marker = read_marker(self._path)
+        # In this order, since another process may be making the log just now.
+        has_other_files = marker is not None or disk.file_size_bytes(get_wal_path(self._path)) > 0
+        self._has_file = self._path.exists()
+        if not disk.file_size_bytes(self._path):
+            if has_other_files:  # SQLite would make a new log, and delete the write-ahead log
+                self._report_end(0, f"{self._path} is missing or empty, although its other files are there")
             return
-        marker = read_marker(self._path)
+        wal = disk.open_file(get_wal_path(self._path))
+        if wal is None:
+            return
         with closing(wal):
             self.wal_end = find_wal_end(wal, _DatabaseFile(self._path), None if marker is None else marker.position)
         if self.wal_end.damage:
-            self._raise_corruption(marker)
+            self._report_damage()
+
+    async def check_recovered_end(self, database: Database) -> None:
+        """Compare the recovered log with the flush marker. If `check_end` raises, close it without changing the files."""
+        if self._is_end_checked:
+            return
+        try:
+            await database.run(self._compare_with_marker)
+        except LostEntriesError:
+            await database.close_keeping_wal()  # an older write-ahead log would overwrite newer pages
+            raise
 
     async def verify_recovered_frames(self, database: Database) -> None:
         """Check that SQLite recovered the same frames; if not, close it without changing the files.
@@ -93,18 +120,37 @@ class WalRecoveryCheck:
                 f"SQLite read {frames} frames of {get_wal_path(self._path)}, which has {self.wal_end.frames}: try again"
             )
 
-    def _raise_corruption(self, marker: FlushMarker | None) -> None:
+    def _compare_with_marker(self, connection: Connection) -> None:
+        try:
+            state = None if rows.detect_format(connection) is None else rows.load_state(connection)
+        except CorruptionError:  # the check of the file reports it
+            return
+        last_index, term = (0, 0) if state is None else (state.last_index, state.term)
+        frames = self.wal_end.frames
+        loss = compare_with_marker(self._path, self._marker, last_index=last_index, term=term, wal_frames=frames)
+        self._report_end(last_index, loss)
+        if self._marker is None and last_index:
+            _log.warning(
+                "%s is missing or damaged, so it cannot tell whether the log is complete", get_marker_path(self._path)
+            )
+
+    def _report_damage(self) -> None:
         # This raises first if another process has the log open: while that one writes, the file cannot be checked.
         last_index = try_read_database(self._path, lambda connection: rows.load_state(connection).last_index)
-        message = f"{get_wal_path(self._path)}: {self.wal_end.damage}"
+        message, marker = f"{get_wal_path(self._path)}: {self.wal_end.damage}", self._marker
         if last_index is None:
             raise CorruptionError(f"{message}. The rest of the log is damaged too")
         if marker is not None and marker.last_index <= last_index:
-            raise CorruptionError(f"{message}: a vote, or what else was written after log entry {last_index}")
+            self._report_end(last_index, f"{message}: a vote, or what else was written after log entry {last_index}")
+            return
+        problem = IntegrityProblem(last_index + 1, "cannot be read, nor what follows it")
         marker_hint = f"; {get_marker_path(self._path).name} says that there were {marker.last_index}" if marker else ""
-        raise CorruptionError(
-            f"{message}. {IntegrityProblem(last_index + 1, 'cannot be read, nor what follows it')}{marker_hint}"
-        )
+        self._report_end(last_index, f"{message}. {problem}{marker_hint}")
+
+    def _report_end(self, last_index: int, loss: str) -> None:
+        self._is_end_checked = True
+        marked_index = None if self._marker is None else self._marker.last_index
+        self._check_end(LogEnd(last_index, marked_index, self._has_file, self.wal_end.frames > 0, loss))
 
 
 class LoadedLog(NamedTuple):

@@ -188,7 +188,7 @@ def test_restore_replaces_leftovers_of_a_killed_restore(folder: DataFolder, run:
     result = run("restore", str(path), "--data-dir", str(copy.path))
 
     assert result.code == 0, result.err
-    assert [file.name for file in copy.log_path.parent.iterdir()] == ["engram.db"]
+    assert sorted(file.name for file in copy.log_path.parent.iterdir()) == ["engram.db", "engram.db-mark"]
 
 
 def test_backup_does_not_overwrite_an_existing_file(folder: DataFolder, run: Run) -> None:

@@ -1,4 +1,5 @@
 import asyncio
+import re
 import shutil
 
 import pytest
@@ -54,7 +55,7 @@ def test_empty_log_file_is_reported(folder: DataFolder, run: Run) -> None:
 
     assert result.code == 1
     assert "the file is empty" in result.err
-    assert result.err.endswith("1 problem\n")
+    assert "ENGRAM_ACCEPT_LOSS=after-0-of-5" in result.err
 
 
 def test_read_model_that_differs_from_the_log_is_reported(folder: DataFolder, run: Run) -> None:
@@ -99,7 +100,7 @@ def test_read_models_of_another_log_are_a_problem(folder: DataFolder, run: Run) 
     result = run("verify")
 
     assert result.code == 1
-    assert "the read models have applied entry 11, but the log ends at 3" in result.err
+    assert re.search(r"engram\.db ends at entry 3, but .*projections\.db has applied entry 11", result.err)
 
 
 def test_leftovers_of_a_killed_run_are_removed(folder: DataFolder, run: Run) -> None:

@@ -2,16 +2,20 @@
 
 import asyncio
 import shutil
+import struct
 import subprocess
 import sys
 from pathlib import Path
 
+import google_crc32c
 import pytest
 
 from engram.disk.database import get_wal_path
-from engram.errors import CorruptionError
-from engram.log.disk.flush_marker import get_marker_path
+from engram.errors import CorruptionError, LostEntriesError
+from engram.log.consensus.types import HardState
+from engram.log.disk.flush_marker import MARKER_BYTES, get_marker_path
 from engram.log.disk.sqlite import SqliteLog
+from engram.log.disk.write_plan import AppendRequest
 from tests.log.logs import committed, entry, opened, retained, run, written
 
 OPEN = "import asyncio, sys; from pathlib import Path; from engram.log.disk.sqlite import SqliteLog"
@@ -71,24 +75,84 @@ async def test_log_is_reported_as_locked_while_another_process_writes(tmp_path: 
     assert "is locked: another engram uses this data folder" in output
 
 
-async def test_flush_marker_of_a_cleanly_stopped_log_does_not_apply_to_another(tmp_path: Path) -> None:
-    """As when a log is removed, and one made in its place."""
+def read_files(path: Path) -> dict[str, bytes]:
+    return {each.name: data for each in path.parent.iterdir() if (data := each.read_bytes())}
+
+
+async def test_an_older_copy_of_a_cleanly_stopped_log_is_refused(tmp_path: Path) -> None:
     path, other = tmp_path / "raft.db", tmp_path / "other.db"
     await written(path, run(1, 9))
     await written(other, run(1, 3))
     other.replace(path)
 
+    with pytest.raises(LostEntriesError, match=r"ends at entry 3, but raft\.db-mark says that it reached entry 9"):
+        await SqliteLog.open(path)
+
+
+@pytest.mark.parametrize("name", ["raft.db", "raft.db-wal"])
+@pytest.mark.parametrize("is_emptied", [False, True])
+async def test_a_missing_or_empty_file_is_refused_and_nothing_is_changed(
+    killed: Path, name: str, *, is_emptied: bool
+) -> None:
+    lost = killed.with_name(name)
+    data = lost.read_bytes()
+    lost.write_bytes(b"") if is_emptied else lost.unlink()
+    before = read_files(killed)
+
+    for _ in range(2):
+        with pytest.raises(LostEntriesError, match=rf"{name} is missing or empty"):
+            await SqliteLog.open(killed)
+
+    assert read_files(killed) == before
+    lost.write_bytes(data)
+    async with opened(killed) as log:
+        assert log.last_index() == 5
+
+
+async def test_an_older_write_ahead_log_does_not_overwrite_the_log(killed: Path) -> None:
+    older = get_wal_path(killed).read_bytes()
+    async with opened(killed) as log:
+        await log.append(committed([entry(6)]))
+    get_wal_path(killed).write_bytes(older)
+
+    with pytest.raises(LostEntriesError, match=r"ends at entry 5.* reached entry 6: it or raft\.db-wal is older"):
+        await SqliteLog.open(killed)
+
+    get_wal_path(killed).unlink()
+    async with opened(killed) as log:
+        assert log.last_index() == 6
+
+
+async def test_a_lost_vote_is_refused(tmp_path: Path) -> None:
+    path = tmp_path / "raft.db"
+    await written(path, run(1, 3))
+    older = path.read_bytes()
     async with opened(path) as log:
-        assert log.last_index() == 3
+        await log.append([AppendRequest(hard_state=HardState(term=7, vote=2))])
+    path.write_bytes(older)
+
+    with pytest.raises(LostEntriesError, match="it reached term 7"):
+        await SqliteLog.open(path)
 
 
-async def test_a_log_without_a_mark_is_opened_and_gets_one(killed: Path) -> None:
+async def test_the_marker_of_version_1_still_shows_a_loss(tmp_path: Path) -> None:
+    path = tmp_path / "raft.db"
+    await written(path, run(1, 3))
+    body = struct.pack(">4sHxxIIIIIQ", b"engM", 1, 1, 2, 3, 4, 5, 9)
+    get_marker_path(path).write_bytes(body + google_crc32c.value(body).to_bytes(4))
+
+    with pytest.raises(LostEntriesError, match="it reached entry 9"):
+        await SqliteLog.open(path)
+
+
+async def test_a_log_without_a_mark_is_opened_and_gets_one(killed: Path, caplog: pytest.LogCaptureFixture) -> None:
     """As one of an earlier version."""
     get_marker_path(killed).unlink()
 
     async with opened(killed) as log:
         assert log.last_index() == 5
-    assert get_marker_path(killed).stat().st_size == 40
+    assert get_marker_path(killed).stat().st_size == MARKER_BYTES
+    assert "raft.db-mark is missing" in caplog.text
 
 
 async def test_flipped_bit_that_breaks_utf8_is_corruption(tmp_path: Path) -> None:
