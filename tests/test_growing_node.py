@@ -74,7 +74,7 @@ async def test_one_node_becomes_three_loses_two_and_becomes_three_again(tmp_path
 
         await cluster.nodes[3].stop_now()
         output = await run_command(cluster, 3, "cluster", "recover", "--others-are-lost")
-        assert "to bring back node 1: empty its data folder" in output
+        assert "to bring back node 1: move its data folder away" in output
         await cluster.launch(3)
         await cluster.wait_ready([3])
         await add_message(cluster.ports[3], "again")

@@ -79,8 +79,8 @@ ROWS: Sequence[tuple[str, Sequence[Panel]]] = (
             ),
             Panel(
                 "Members away",
-                "Members that the leader does not reach. Its GET /cluster says who, and why.",
-                [("engram_raft_members_away$nodes", "{{instance}}")],
+                "Members that the leader does not reach, and those that do not keep up with it. GET /cluster and GET /ready say why.",
+                [("engram_raft_members_away$nodes", "{{instance}}"), ("engram_raft_is_stalled$nodes", "{{instance}} is stalled")],
             ),
             Panel(
                 "Age of the last backup",

@@ -31,6 +31,13 @@ groups:
         annotations:
           summary: "{{ $value }} members are away, as the leader {{ $labels.instance }} sees it"
           runbook: docs/runbook.md#engrammemberaway
+      - alert: EngramMemberStalled
+        expr: engram_raft_is_stalled > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} does not keep up with its leader: it lacks new writes, and erasures"
+          runbook: docs/runbook.md#engrammemberstalled
       - alert: EngramReadsBehind
         expr: engram_projection_lag_entries{projection="primary"} > 1000
         for: 2m

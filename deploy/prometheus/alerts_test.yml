@@ -14,6 +14,7 @@ tests:
       - {series: 'engram_raft_is_leader{job="engram", instance="b"}', values: 0x240}
       - {series: 'engram_raft_leader_changes_total{job="engram", instance="a"}', values: 1x240}
       - {series: 'engram_raft_members_away{job="engram", instance="a"}', values: 0x240}
+      - {series: 'engram_raft_is_stalled{job="engram", instance="b"}', values: 0x215 1x2 0x30}
       - {series: 'engram_projection_lag_entries{job="engram", instance="a", projection="primary"}', values: 3x240}
       - {series: 'engram_disk_free_bytes{job="engram", instance="a", folder="log"}', values: 5e10-1000x240}
       - {series: 'engram_log_fsync_duration_seconds_bucket{job="engram", instance="a", le="0.01"}', values: 0+100x240}
@@ -40,6 +41,7 @@ tests:
       - {alertname: EngramNoLeader, eval_time: 55m}
       - {alertname: EngramLeaderChanges, eval_time: 55m}
       - {alertname: EngramMemberAway, eval_time: 55m}
+      - {alertname: EngramMemberStalled, eval_time: 55m}
       - {alertname: EngramReadsBehind, eval_time: 55m}
       - {alertname: EngramDiskFillsUp, eval_time: 55m}
       - {alertname: EngramDiskSlow, eval_time: 55m}
@@ -108,6 +110,7 @@ tests:
     input_series:
       - {series: 'engram_raft_leader_changes_total{job="engram", instance="a"}', values: 0+1x240}
       - {series: 'engram_raft_members_away{job="engram", instance="a"}', values: 1x240}
+      - {series: 'engram_raft_is_stalled{job="engram", instance="b"}', values: 1x240}
       - {series: 'engram_projection_lag_entries{job="engram", instance="a", projection="primary"}', values: 2000x240}
       - {series: 'engram_disk_free_bytes{job="engram", instance="a", folder="log"}', values: 512000000x240}
       - {series: 'engram_log_fsync_duration_seconds_bucket{job="engram", instance="a", le="0.05"}', values: 0+90x240}
@@ -136,6 +139,7 @@ tests:
         exp_samples:
           - {labels: '{alertname="EngramLeaderChanges"}', value: 1}
           - {labels: '{alertname="EngramMemberAway"}', value: 1}
+          - {labels: '{alertname="EngramMemberStalled"}', value: 1}
           - {labels: '{alertname="EngramReadsBehind"}', value: 1}
           - {labels: '{alertname="EngramDiskFillsUp"}', value: 1}
           - {labels: '{alertname="EngramDiskSlow"}', value: 1}

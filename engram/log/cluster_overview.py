@@ -167,7 +167,7 @@ def explain_non_participation(state: ParticipationState) -> str:
 def _explain_lost_disk(state: ParticipationState, claim: ClusterClaim) -> str:
     node_id = state.node_id
     location = f" at http://{claim.http_address}" if claim.http_address else ""
-    extra_steps = "empty the data folder here, start this node, and" if state.has_log else "and then"
+    extra_steps = "move the data folder here away, start this node, and" if state.has_log else "and then"
     return (
         f"cluster {claim.cluster_id} knows node {node_id} with another disk: this one was emptied, or restored from a backup. On "
         f"node {claim.member_id}{location} run `engram cluster remove {node_id}`, {extra_steps} `engram cluster add {node_id} "
@@ -207,7 +207,8 @@ def explain_foreign_log(node_id: int, foreign_index: int, last_index: int) -> st
     """Return why a leader whose log ends at `last_index` does not replicate to a member that claims entry `foreign_index`."""
     return (
         f"{RefusalReason.HAS_MEMORIES}: node {node_id} reports that it holds entry {foreign_index} of this log, which ends at "
-        f"{last_index}: it has a different log. Remove it, empty its data folder, and add it again"
+        f"{last_index}: it has a different log, which may hold the only copy of acknowledged writes. Stop it, and export them; "
+        "then move its data folder away, remove it, and add it again"
     )
 
 

@@ -317,9 +317,11 @@ class TransportAdapter(MessageSender, TransportHandler):
         return newer if newer is not None and newer.log_index > self._replica.applied_index else None
 
     async def on_snapshot_offered(self, message: Message) -> int:  # noqa: ARG002 - committed rows are the same from every sender
-        """Return the index up to which this node has committed rows, staged ones included."""
+        """Return the index after which this node wants the rows."""
         await self._replica.wait_snapshot_installed()
-        return self._log.staged_index
+        await self._log.record_commit(self._replica.applied_index)
+        # Its last committed row comes again, to show that the sender has the same history.
+        return max(self._log.staged_index - 1, 0)
 
     async def stage_snapshot_rows(self, entries: Sequence[Entry]) -> None:
         """Stage rows durably. They follow the index that `on_snapshot_offered` returned, and the rows before them, without a gap."""

@@ -36,6 +36,8 @@ class NodeState(NamedTuple):
     """The last 32 bits of the digest of each read model, by its name."""
     unreachable_members: int = 0
     """Members of the cluster that the leader does not reach; 0 on others."""
+    is_stalled: bool = False
+    """Whether this member has a leader, and does not keep up with it."""
     tenants: Mapping[str, tuple[int, int]] = {}
     """Messages, and bytes of their text, of the largest tenants, and of all others together."""
     disk_free_bytes: Mapping[str, int] = {}

@@ -144,7 +144,9 @@ FAULTS: Mapping[str, AlertFault] = {
         _hang_leaders_in_turn, {"EngramLeaderChanges"}, {"EngramErrors", "EngramLoopBlocked"}
     ),
     "the leader's disk is full": AlertFault(
-        _fill_leader_disk, {"EngramDiskFillsUp"}, {"EngramErrors", "EngramDown", "EngramMemberAway"}
+        _fill_leader_disk,
+        {"EngramDiskFillsUp"},
+        {"EngramErrors", "EngramDown", "EngramMemberAway", "EngramMemberStalled"},
     ),
 }
 

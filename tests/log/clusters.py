@@ -115,7 +115,7 @@ class Node:
 
     def wipe(self) -> None:
         """Delete the log's files, to simulate a lost disk."""
-        for suffix in ("", "-wal", "-shm"):
+        for suffix in ("", "-wal", "-shm", "-mark"):
             self._path.with_name(self._path.name + suffix).unlink(missing_ok=True)
 
     async def commit(self, *payloads: bytes) -> LogPosition:

@@ -50,7 +50,7 @@ async def test_a_member_restored_from_a_backup_takes_no_writes_of_its_own(tmp_pa
         assert not restored.cluster.is_leader
 
         assert (
-            "empty the data folder here, start this node, and `engram cluster add 3"
+            "move the data folder here away, start this node, and `engram cluster add 3"
             in restored.cluster.status().trouble
         )
 

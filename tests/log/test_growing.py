@@ -111,7 +111,9 @@ async def test_a_node_with_memories_is_not_added_until_its_folder_is_empty(tmp_p
         await cluster.leader.commit(b"ours")
         other = await cluster.with_memories(3, *(b"%d" % number for number in range(30)))
 
-        with pytest.raises(ConflictError, match=r"node 3 has memories of its own.* empty its data folder") as raised:
+        with pytest.raises(
+            ConflictError, match=r"node 3 has memories of its own.* move its data folder away"
+        ) as raised:
             await cluster.leader.cluster.add_learner(3, other.address, None)
         assert raised.value.code == "has_memories"
         assert cluster.leader.replica.membership.ids == {1, 2}

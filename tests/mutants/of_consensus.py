@@ -336,8 +336,8 @@ MUTANTS = (
         "snapshot-of-the-past-restored",
         "an older snapshot takes the place of entries that are committed",
         _CORE + "follower.py",
-        "if meta.index <= raft.log.committed:",
-        "if meta.index < 0:",
+        "if snapshot.meta.index <= raft.log.committed:",
+        "if snapshot.meta.index < 0:",
         (_SNAPSHOTS, _SAFETY),
     ),
     Mutant(

@@ -98,6 +98,7 @@ PASSING = {
     "engram_read_model_digest_index",
     "engram_disk_free_bytes",
     "engram_last_backup_timestamp_seconds",
+    "engram_raft_is_stalled",
     "engram_raft_members_away",
     "engram_tls_expires_seconds",
     "engram_verify_findings",

@@ -218,7 +218,8 @@ class Network:
             return
         self._receiving[receiver.id] = transfer
         transfer.receiver_incarnation = receiver.incarnation
-        self._send_part(transfer, receiver.disk.staged_index)
+        receiver.disk.record_commit(receiver.applied_index)
+        self._send_part(transfer, max(receiver.disk.staged_index - 1, 0))
 
     def _send_part(self, transfer: SnapshotTransfer, after: int) -> None:
         """Send the next rows or, after the last ones, the snapshot message itself."""

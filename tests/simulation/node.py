@@ -117,6 +117,7 @@ class Node:
             self._base_due = True  # a snapshot from before is worth nothing to whoever was added
         if self.machine is not None:
             self.machine.on_restart(self)
+        self._raise_term_floor()
         if self.membership.voters == {self.id}:
             self.raw.campaign()
         self.settle()
@@ -154,12 +155,17 @@ class Node:
         if self.paused_until_us > world.now_us:
             world.schedule(self.paused_until_us - world.now_us, self.tick, incarnation)
             return
+        self._raise_term_floor()
         if self.is_hung:  # neither lead nor stand until a write succeeds
             self.raw.step_down()
         else:
             self.raw.tick()
         self.settle()
         world.schedule(int(TICK_US * self.clock_rate), self.tick, incarnation)
+
+    def _raise_term_floor(self) -> None:
+        if term_us := self._scenario.term_us:
+            self.raw.set_term_floor(int(self._world.now_us * self.clock_rate) // term_us)
 
     def receive(self, message: Message) -> None:
         """Handle a message from another node."""

@@ -10,6 +10,7 @@ from concurrent.futures import ProcessPoolExecutor
 from dataclasses import dataclass
 from functools import partial
 
+from tests.simulation.bad_disks import BadDiskWorld, run_with_bad_disks
 from tests.simulation.commands.scenario import run_scenario
 from tests.simulation.commands.world import World as CommandWorld
 from tests.simulation.healing import heal_and_check_recovery
@@ -36,12 +37,13 @@ class SeedResult:
     commands: tuple[str, ...] = ()
     """The operator's commands and their outcomes, in a run with `--commands`."""
     basic: bool = False
+    bad_disks: bool = False
 
     @property
     def command(self) -> str:
         """The command line that reproduces the run."""
         options = " PROJECTIONS=1" * self.projections + " ARGS=--commands" * bool(self.commands)
-        options += " ARGS=--basic" * self.basic
+        options += " ARGS=--basic" * self.basic + " ARGS=--bad-disks" * self.bad_disks
         return f"make simulate SEED={self.seed}{options}"
 
 
@@ -59,6 +61,16 @@ def run_seed(seed: int, *, trace: Trace | None = None, projections: bool = False
     return SeedResult(seed, world.events, projections=projections, basic=basic)
 
 
+def run_bad_disks(seed: int, *, trace: Trace | None = None) -> SeedResult:
+    """Run one seed with disks that are set back or stay full, to its end or its first failure."""
+    world, failure = BadDiskWorld(seed, trace=trace), ""
+    try:
+        run_with_bad_disks(world)
+    except Exception as error:  # noqa: BLE001 - as above
+        failure = f"{type(error).__name__}: {error}"
+    return SeedResult(seed, world.events, failure, bad_disks=True)
+
+
 def run_commands(seed: int) -> SeedResult:
     """Run one seed of randomly ordered operator commands to its end or its first failure."""
     world, failure = CommandWorld(seed), ""
@@ -70,9 +82,16 @@ def run_commands(seed: int) -> SeedResult:
 
 
 def run_seeds(
-    seeds: Iterable[int], *, projections: bool = False, commands: bool = False, basic: bool = False
+    seeds: Iterable[int],
+    *,
+    projections: bool = False,
+    commands: bool = False,
+    basic: bool = False,
+    bad_disks: bool = False,
 ) -> list[SeedResult]:
     """Run seeds one after the other."""
+    if bad_disks:
+        return list(map(run_bad_disks, seeds))
     return [run_commands(seed) if commands else run_seed(seed, projections=projections, basic=basic) for seed in seeds]
 
 
@@ -82,7 +101,10 @@ def format_failure(outcome: SeedResult, *, steps_max: int = TRACE_STEPS) -> str:
         steps = "\n".join(outcome.commands[-steps_max:])
         return f"{steps}\n{outcome.failure}\nREPRODUCE: {outcome.command}"
     trace = Trace(lines_max=steps_max)
-    rerun = run_seed(outcome.seed, trace=trace, projections=outcome.projections, basic=outcome.basic)
+    if outcome.bad_disks:
+        rerun = run_bad_disks(outcome.seed, trace=trace)
+    else:
+        rerun = run_seed(outcome.seed, trace=trace, projections=outcome.projections, basic=outcome.basic)
     steps = "\n".join(trace.lines)
     return f"{steps}\n{rerun.failure}\nREPRODUCE: {outcome.command}"
 
@@ -97,6 +119,7 @@ def main() -> int:
     parser.add_argument("--projections", action="store_true", help="with real events, folded on every node; slower")
     parser.add_argument("--commands", action="store_true", help="operators' commands in any order, on whole nodes")
     parser.add_argument("--basic", action="store_true", help="only the basic faults, as kept seeds of that kind need")
+    parser.add_argument("--bad-disks", action="store_true", help="disks that are set back to a copy, or stay full")
     parser.add_argument("--steps", type=int, default=TRACE_STEPS, help="how many steps before a failure are shown")
     parser.add_argument("--digest", action="store_true", help="print a digest of the whole trace of the first seed")
     parser.add_argument("--until-failure", action="store_true", help="stop at the first failure")
@@ -138,7 +161,13 @@ def _run_many(arguments: argparse.Namespace) -> int:
 
 def _iter_results(arguments: argparse.Namespace) -> Iterator[SeedResult]:
     seeds = range(arguments.seed, arguments.seed + arguments.count)
-    work = partial(run_seeds, projections=arguments.projections, commands=arguments.commands, basic=arguments.basic)
+    work = partial(
+        run_seeds,
+        projections=arguments.projections,
+        commands=arguments.commands,
+        basic=arguments.basic,
+        bad_disks=arguments.bad_disks,
+    )
     if arguments.jobs == 1:
         for seed in seeds:
             yield from work([seed])

@@ -92,6 +92,8 @@ class Scenario:
     """How long a client waits for a response before it tries another node."""
     shortening: float = 0.0
     """The probability that an append arrives with only its first entries, or with none."""
+    term_us: int = 0
+    """After how long the floor of new terms rises by one; 0: there is none, as with a clock that was once far ahead."""
 
     def build_raft_config(self, node_id: int, storage: Storage, rng: SeededRandom, *, applied: int) -> RaftConfig:
         """Return the configuration of a node's Raft core for this scenario."""
@@ -156,6 +158,11 @@ def add_further_faults(scenario: Scenario, rng: SeededRandom) -> Scenario:
         if rng.chance(0.4):
             fault_names += (fault_name,) * (1 + len(scenario.fault_names) // 3)
     return replace(scenario, fault_names=fault_names, shortening=rng.pick((0.0, 0.1, 0.5)))
+
+
+def add_term_floor(scenario: Scenario, rng: SeededRandom) -> Scenario:
+    """Return `scenario`, often with terms that follow the nodes' clocks. With an `rng` of its own, the others keep their histories."""
+    return replace(scenario, term_us=rng.pick((0, 0, 10_000, 1_000_000)))
 
 
 def _draw_fault_names(rng: SeededRandom) -> tuple[str, ...]:

@@ -13,12 +13,14 @@ from pathlib import Path
 
 import pytest
 
-from engram.log.consensus import elections
+from engram.log.consensus import divergence, elections
 from engram.log.consensus.raft import Raft
 from engram.log.consensus.raftlog import RaftLog
 from engram.log.consensus.types import Entry, Message, MessageType
+from engram.log.disk import write_plan
+from engram.node.catch_up import ProgressWatch
 from engram.projections.state_machine.key_state import ApiKey
-from tests.simulation.run import SeedResult, format_failure, run_seed
+from tests.simulation.run import SeedResult, format_failure, run_bad_disks, run_seed
 
 pytestmark = pytest.mark.slow
 
@@ -30,6 +32,7 @@ FRESH_SHORT = 300
 HUNG_S = 600
 """The timeout for the fresh seeds, which take about 40 s on two cores, and 100 s on slow ones."""
 FRESH_WITH_PROJECTIONS = 100
+FRESH_WITH_BAD_DISKS = 40
 PARTS = 5
 PART_S = 5.0
 """On a slow machine, each part of the fresh seeds with projections stops after this time, however many it has run."""
@@ -70,6 +73,11 @@ def test_regression_seeds_with_projections_pass(kind: str, seed: int) -> None:
     check(run_seed(seed, projections=True, basic=kind == "basic-projections"))
 
 
+@pytest.mark.parametrize("seed", load_regression_seeds("bad-disks"))
+def test_regression_seeds_with_bad_disks_pass(seed: int) -> None:
+    check(run_bad_disks(seed))
+
+
 def check_fresh_seeds(count: int, *options: str) -> None:
     """Run the seeds in subprocesses: measuring coverage in this process makes them five times as slow."""
     seeds = ["--seed", str(fresh_seed()), "--count", str(count), "--jobs", "2"]
@@ -90,6 +98,12 @@ def check_fresh_seeds(count: int, *options: str) -> None:
 @pytest.mark.drill
 def test_invariants_hold_for_a_few_hundred_fresh_seeds() -> None:
     check_fresh_seeds(FRESH_SHORT)
+
+
+@pytest.mark.drill
+@pytest.mark.long
+def test_no_two_histories_are_served_for_fresh_seeds_with_bad_disks() -> None:
+    check_fresh_seeds(FRESH_WITH_BAD_DISKS, "--bad-disks")
 
 
 @pytest.mark.drill
@@ -191,6 +205,24 @@ def test_detects_write_accepted_after_key_revocation(monkeypatch: pytest.MonkeyP
     outcome = find_first_failure(range(11, 100), projections=True)
 
     assert "was written with key k" in outcome.failure
+
+
+@pytest.mark.parametrize(
+    ("owner", "name", "replacement", "failure"),
+    [
+        (divergence, "check_same_term", lambda *_, **__: None, "another history"),
+        (write_plan, "check_same_term", lambda *_, **__: None, "another history"),
+        (Raft, "next_term", property(lambda raft: raft.term + 1), "another history"),
+        (ProgressWatch, "explain_stall", lambda *_: "", "has been stuck"),
+    ],
+    ids=["appends", "snapshots", "reused term", "full disk"],
+)
+def test_detects_a_ready_member_with_other_data(
+    monkeypatch: pytest.MonkeyPatch, owner, name, replacement, failure
+) -> None:
+    monkeypatch.setattr(owner, name, replacement)
+
+    assert any(failure in run_bad_disks(seed).failure for seed in load_regression_seeds("bad-disks"))
 
 
 def test_detects_cluster_without_leader(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -63,7 +63,7 @@ async def add_learner(context: RequestContext) -> Reply:
 
     If that takes too long, 504 `catch_up_pending` reports the progress: the node is a learner, and repeating the
     request continues to wait. `member_conflict`: a member with another disk has this id; remove it first.
-    `has_memories`: the node has a log of its own; empty its data folder first.
+    `has_memories`: the node has a log of its own; move its data folder away first.
     """
     cluster = _require_cluster(context)
     body = await context.read_body(_learner_decoder)

@@ -48,16 +48,13 @@ def disk_status(space_guard: FreeSpaceGuard) -> DependencyStatus:
     )
 
 
-def projections_status(
-    applied_index: int, commit_index: int, floor_index: int, *, is_catching_up: bool
-) -> DependencyStatus:
+def projections_status(applied_index: int, commit_index: int, floor_index: int, *, backlog: str) -> DependencyStatus:
     """Return the lag of the read models. They must have applied `floor_index`, the commit index when the node started.
 
-    `is_catching_up`: the node is a member that may still lack what the others acknowledged before its start.
+    `backlog` is why a member may lack what the others have acknowledged, or empty.
     """
-    if is_catching_up:
-        detail = f"at entry {applied_index}, catching up with the leader since the start"
-        return DependencyStatus("projections", ready=False, detail=detail)
+    if backlog:
+        return DependencyStatus("projections", ready=False, detail=f"at entry {applied_index}, {backlog}")
     lag = max(0, commit_index - applied_index)
     is_current = applied_index >= floor_index and lag <= LAG_READY_ENTRIES
     return DependencyStatus("projections", ready=is_current, detail=f"{format_count(lag, 'entry')} behind")

@@ -123,7 +123,7 @@ def _format_table_row(line: EventLine) -> str:
     time = format_timestamp(at_ms) if isinstance(at_ms, int) else ""
     rest = " ".join(f"{name}={_to_json(value)}" for name, value in line.fields.items() if name not in COMMON_FIELDS)
     session = describe_session(str(line.fields.get("session_id", "")))
-    return f"{line.log_index:>8} {line.term:>4} {time:<24} {line.type:<17} {session:<24} {rest}".rstrip() + "\n"
+    return f"{line.log_index:>8} {line.term:>10} {time:<24} {line.type:<17} {session:<24} {rest}".rstrip() + "\n"
 
 
 def _to_json(value: object) -> str:

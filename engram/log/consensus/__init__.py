@@ -9,5 +9,6 @@ our own. Raft itself is described in the paper by Ongaro and Ousterhout, and in 
 * `raftlog` joins the durable entries, read through the `storage` protocol, with those that are not durable yet.
 * `tracker` records each member's replication progress; `quorum` computes commit indexes and vote results from it.
 * `confchange` computes membership changes, including joint consensus; `membership` applies them.
+* `divergence` stops a follower whose committed entries differ from the leader's.
 * `read_index` queues linearizable reads (ReadIndex) until a round of heartbeats confirms the leader.
 """

@@ -126,7 +126,7 @@ def _has_unapplied_change(raft: Raft) -> bool:
 
 def _pre_campaign(raft: Raft) -> None:
     raft.become_pre_candidate()
-    _request_votes(raft, MessageType.PRE_VOTE, term=raft.term + 1, context=b"")
+    _request_votes(raft, MessageType.PRE_VOTE, term=raft.next_term, context=b"")
 
 
 def _campaign(raft: Raft, *, context: bytes) -> None:

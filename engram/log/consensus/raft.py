@@ -67,6 +67,8 @@ class Raft:
         self.randomized_election_ticks = 0
         self.extra_election_ticks = 0
         """Added to the election timeout of a node that should lead only if no other can."""
+        self.term_floor = 0
+        """The lowest term in which to campaign. The driver derives it from the time."""
         self._load_state(hard_state, conf_state)
 
     @property
@@ -78,6 +80,16 @@ class Raft:
     def soft_state(self) -> SoftState:
         """The volatile state."""
         return SoftState(self.leader_id, self.role)
+
+    @property
+    def next_term(self) -> int:
+        """The term of the next campaign.
+
+        A disk that was set back has forgotten its votes. With consecutive terms it could elect a second leader of a term, whose
+        entries nobody could tell from those of the first. The floor has risen since, so the later leader gets a later term.
+        """
+        is_alone = self.tracker.progress.keys() == {self.id}
+        return self.term + 1 if is_alone else max(self.term + 1, self.term_floor)
 
     @property
     def is_promotable(self) -> bool:
@@ -194,7 +206,7 @@ class Raft:
     def become_candidate(self) -> None:
         """Start an election in a new term, and vote for itself."""
         self._check_invariant(self.role is not Role.LEADER)
-        self._reset(self.term + 1)
+        self._reset(self.next_term)
         self.vote = self.id
         self.role = Role.CANDIDATE
 

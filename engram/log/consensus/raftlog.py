@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator, Sequence
 
+from engram.errors import LostEntriesError
 from engram.log.consensus.storage import CompactedError, EntryUnavailableError, Storage, limit_entries_by_size
 from engram.log.consensus.types import UNLIMITED, Entry, InvariantViolation, Snapshot, entry_bytes
 
@@ -253,9 +254,9 @@ class RaftLog:
         if index <= self.committed:
             return
         if index > self.last_index:
-            raise InvariantViolation(
-                f"commit {index} is beyond the last entry, {self.last_index}: was the log lost? The disk of this node was set back to "
-                "an older state, or lost a part. Empty its data folder, and start it"
+            raise LostEntriesError(
+                f"this member has acknowledged entry {index}, but its log ends at {self.last_index}: its disk was set back to an older "
+                "copy, or has lost writes. Move its data folder away, and start it with an empty one: the leader replaces it"
             )
         self.committed = index
 

@@ -194,6 +194,10 @@ class RawNode:
         """Add `ticks` to the election timeout, from now on."""
         self.raft.extra_election_ticks = ticks
 
+    def set_term_floor(self, term: int) -> None:
+        """Campaign in no term below `term`; see `Raft.next_term`."""
+        self.raft.term_floor = term
+
     def step_down(self) -> None:
         """Give up leadership in the same term, without a message to the others.
 

@@ -26,6 +26,7 @@ class StagedRange:
 
     first: int = 0
     last: int = 0
+    last_term: int = 0
 
     def last_contiguous_index(self, commit: int) -> int:
         """Return the last index of a log that is committed up to `commit` and continued by the staged entries."""
@@ -43,7 +44,7 @@ def load_staged_range(connection: Connection, commit: int) -> StagedRange:
             _logger.warning("the part of a snapshot that was received is damaged at entry %s: it is dropped", row[0])
             staged = StagedRange()
             break
-        staged = StagedRange(staged.first or row[0], row[0])
+        staged = StagedRange(staged.first or row[0], row[0], row[1])
     if staged.last_contiguous_index(commit) > commit:
         return staged
     clear_staged(connection)

@@ -7,6 +7,7 @@ from msgspec.structs import replace
 
 from engram.errors import ConfigError
 from engram.log.address_book import AddressBook, Member, decode_address_book, encode_address_book
+from engram.log.consensus.divergence import check_same_term
 from engram.log.consensus.types import (
     Change,
     ChangeKind,
@@ -99,14 +100,18 @@ def plan_bootstrap(state: LogState, cluster_id: str, members: ConfState, address
     return WritePlan(None, [entry], new_state)
 
 
-def select_entries_to_stage(entries: Sequence[Entry], staged_index: int) -> Sequence[Entry]:
-    """Return those of `entries` that are beyond `staged_index`, to be staged.
+def select_entries_to_stage(entries: Sequence[Entry], staged_index: int, staged_term: int) -> Sequence[Entry]:
+    """Return those of `entries` that are beyond `staged_index`, to be staged. The entry there is of `staged_term`.
 
     If `staged_index` is 0 the first may have any index: an empty log begins where the sender's history does.
 
     Raises:
+        DivergedLogError: They have another entry at `staged_index`.
         InvariantViolation: They would leave a gap.
     """
+    for entry in entries:
+        if entry.index == staged_index:
+            check_same_term(staged_index, own_term=staged_term, leader_term=entry.term)
     new_entries = [entry for entry in entries if entry.index > staged_index]
     expected = staged_index + 1 if staged_index or not new_entries else new_entries[0].index
     for index, entry in enumerate(new_entries, expected):

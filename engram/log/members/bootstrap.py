@@ -171,7 +171,7 @@ class ClusterBootstrap:
             )
         if own_id not in membership.ids or self._adapter.is_unknown_to_peers:
             raise ConflictError(
-                f"node {own_id} was removed from cluster {cluster_id}: add it again there, or empty its data folder",
+                f"node {own_id} was removed from cluster {cluster_id}: add it again there, or move its data folder away",
                 code="already_clustered",
             )
         if membership.voters != {own_id} or not self._replica.is_leader:

@@ -81,7 +81,7 @@ def check_no_survivors(node_id: int, last_index: int, alive: Collection[Introduc
         )
     raise ConfigError(
         f"{description} answers; node {node_id} has the log up to entry {last_index}. Recover the node whose log is longest, once the "
-        "others are stopped; then empty their data folders, and add them"
+        "others are stopped; then move their data folders away, and add them"
     )
 
 

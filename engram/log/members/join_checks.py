@@ -57,7 +57,7 @@ def check_can_form(own: Introduction, others: Sequence[Introduction]) -> None:
                 code="already_clustered",
             )
         if node.cluster_id:
-            extra_steps = "empty its data folder, start it, and " if has_log(own) else ""
+            extra_steps = "move its data folder away, start it, and " if has_log(own) else ""
             error_type = ConflictError if has_log(own) else FormationInProgressError
             raise error_type(
                 f"node {node.node_id} at {node.address} belongs to a cluster already: to bring node {own.node_id} into that "
@@ -74,7 +74,7 @@ def _check_single_log(own: Introduction, others: Sequence[Introduction]) -> None
         longest = max(nodes_with_log, key=lambda node: (node.last_index, -node.node_id))
         raise ConflictError(
             f"nodes {node_list} have memories of their own, and a cluster has one history: keep the data folder of one of them (that "
-            f"of node {longest.node_id} has the longest log, up to entry {longest.last_index}), empty those of the others, start "
+            f"of node {longest.node_id} has the longest log, up to entry {longest.last_index}), move those of the others away, start "
             "them, and send the request to the one with the memories",
             code=HAS_MEMORIES,
         )
@@ -97,13 +97,13 @@ def check_can_join(node: Introduction, cluster_id: str) -> None:
         return
     if node.cluster_id:
         raise ConflictError(
-            f"node {node.node_id} belongs to cluster {node.cluster_id}, this node to {cluster_id}: to move it here, empty its "
-            "data folder, start it, and add it again",
+            f"node {node.node_id} belongs to cluster {node.cluster_id}, this node to {cluster_id}: to bring it here, move its "
+            "data folder away, start it, and add it again",
             code="already_clustered",
         )
     if has_log(node):
         raise ConflictError(
-            f"node {node.node_id} has memories of its own, which would be lost here: empty its data folder, start it, and add "
+            f"node {node.node_id} has memories of its own, which would be lost here: move its data folder away, start it, and add "
             "it again",
             code=HAS_MEMORIES,
         )
@@ -125,7 +125,7 @@ def check_same_disk(node: Introduction, store_id: str, connected_at: str = "") -
             "a NODE_ID that no member has, and add it with that one",
             code="member_conflict",
         )
-    extra_steps = "empty its data folder, start it, and add it again" if has_log(node) else "then add it again"
+    extra_steps = "move its data folder away, start it, and add it again" if has_log(node) else "then add it again"
     raise ConflictError(
         f"node {node.node_id} is a member, but the node at {node.address} has another disk: its votes and acknowledgements are lost. "
         f"Remove node {node.node_id} first, {extra_steps}",

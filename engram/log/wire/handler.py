@@ -61,7 +61,7 @@ class TransportHandler(Protocol):
     # Receiving a snapshot.
 
     async def on_snapshot_offered(self, message: Message) -> int:
-        """Return the index up to which this node has committed rows, staged ones included."""
+        """Return the index after which this node wants the rows; it has those up to there."""
 
     async def stage_snapshot_rows(self, entries: Sequence[Entry]) -> None:
         """Stage rows durably. They continue, without a gap, the rows that this node already has."""

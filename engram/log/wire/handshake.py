@@ -177,8 +177,8 @@ class HandshakeValidator:
         if not own.cluster_id and self._last_index():
             raise StreamRefusedError(
                 RefusalReason.HAS_MEMORIES,
-                f"node {own.node_id} has memories of its own, which are not those of cluster {hello.cluster_id!r}: empty its "
-                "data folder; then remove it and add it again",
+                f"node {own.node_id} has memories of its own, which are not those of cluster {hello.cluster_id!r}: move its "
+                "data folder away; then remove it and add it again",
             )
         # A node with a shorter log may not know yet that the leader was added again with a new disk: it learns that from an
         # entry that the same leader sends. So a sender that has applied more of the log is believed.
@@ -246,7 +246,7 @@ class HandshakeValidator:
             raise StreamRefusedError(
                 RefusalReason.FORMER_STORE,
                 f"node {hello.sender} has store {hello.store_id!r}, and is known with {expected!r}: its disk was replaced since. Put "
-                "the new one back, or empty the data folder, and start it",
+                "the new one back, or move the data folder away, and start it",
             )
 
     def _check_responder_store_id(self, node_id: int, store_id: str) -> None:

@@ -238,18 +238,9 @@ def test_entries_follow_a_snapshot_where_it_ends() -> None:
     snapshot = Snapshot(SnapshotMeta(5, 4, ConfState(voters=(1, 2, 3))))
     cluster.deliver(Message(type=MessageType.SNAPSHOT, sender=2, to=1, term=8, snapshot=snapshot))
 
-    for log_term in (3, 4):
-        cluster.deliver(
-            Message(
-                type=MessageType.APPEND,
-                sender=2,
-                to=1,
-                term=8,
-                index=5,
-                log_term=log_term,
-                entries=(Entry(log_term, 6),),
-            )
-        )
+    cluster.deliver(
+        Message(type=MessageType.APPEND, sender=2, to=1, term=8, index=5, log_term=4, entries=(Entry(4, 6),))
+    )
     cluster.settle(only=[1])
 
     responses = [(message.index, message.reject) for message in cluster.messages]

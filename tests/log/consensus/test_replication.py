@@ -5,6 +5,7 @@ import random
 import msgspec
 import pytest
 
+from engram.errors import LostEntriesError
 from engram.log.consensus.raft import RaftConfig, Role
 from engram.log.consensus.rawnode import RawNode
 from engram.log.consensus.tracker import Inflights, ProgressState
@@ -292,7 +293,7 @@ def test_an_append_below_the_commit_index_is_answered_with_the_commit_index() ->
     cluster.settle(only=[1])
     cluster.messages.clear()
 
-    cluster.deliver(append(Entry(7, 2), term=1, index=1, log_term=1))
+    cluster.deliver(append(Entry(1, 2), term=1, index=1, log_term=1))
     cluster.settle(only=[1])
 
     assert [(message.index, message.reject) for message in cluster.messages] == [(3, False)]
@@ -334,7 +335,7 @@ def test_a_heartbeat_tells_a_follower_what_is_committed() -> None:
 
 
 def test_a_commit_index_beyond_the_log_means_that_the_log_was_lost() -> None:
-    with pytest.raises(InvariantViolation, match="was the log lost"):
+    with pytest.raises(LostEntriesError, match="has acknowledged entry 2, but its log ends at 1"):
         Cluster(1).boot(1, stored(Entry(1, 1), term=1, commit=2))
 
 

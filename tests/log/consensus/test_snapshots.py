@@ -99,11 +99,11 @@ def test_a_snapshot_of_what_is_committed_already_is_ignored() -> None:
     cluster = Cluster(3)
     cluster.deliver(append(*(Entry(1, index) for index in range(1, 9)), term=1, commit=6))
 
-    cluster.deliver(snapshot(5, 7))
+    cluster.deliver(snapshot(5, 1))
     cluster.settle(only=[1])
 
     assert cluster[1].log() == [(1, index) for index in range(1, 9)]
-    assert [message.index for message in cluster.messages if message.term == 9] == [6]
+    assert [message.index for message in cluster.messages if message.term == 9] == [5]
 
 
 def test_a_snapshot_without_this_node_among_the_members_is_ignored() -> None:

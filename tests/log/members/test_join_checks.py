@@ -40,7 +40,12 @@ EMPTY = node(2)
             "already_clustered",
             "run `engram cluster add 1 node-1:9001`",
         ),
-        (node(1, last_index=1), [node(3, cluster_id="c", last_index=9)], "already_clustered", "empty its data folder"),
+        (
+            node(1, last_index=1),
+            [node(3, cluster_id="c", last_index=9)],
+            "already_clustered",
+            "move its data folder away",
+        ),
         (node(1), [node(3, claimed_by="c")], "already_clustered", "node 3 is a member of cluster c"),
         (node(1, claimed_by="c"), [EMPTY], "already_clustered", "node 1 is a member of cluster c"),
     ],
@@ -64,7 +69,7 @@ def test_joining_node_must_be_empty_or_a_former_member() -> None:
     check_can_join(node(2, cluster_id="c", last_index=9), "c")
 
     for stranger, code in [(node(2, last_index=1), "has_memories"), (node(2, cluster_id="d"), "already_clustered")]:
-        with pytest.raises(ConflictError, match="empty its data folder") as raised:
+        with pytest.raises(ConflictError, match="move its data folder away") as raised:
             check_can_join(stranger, "c")
         assert raised.value.code == code
 
@@ -75,7 +80,7 @@ def test_member_must_have_its_recorded_disk() -> None:
 
     with pytest.raises(ConflictError, match="Remove node 2 first, then add it again"):
         check_same_disk(EMPTY, "another")
-    with pytest.raises(ConflictError, match="Remove node 2 first, empty its data folder"):
+    with pytest.raises(ConflictError, match="Remove node 2 first, move its data folder away"):
         check_same_disk(node(2, last_index=1), "another")
 
 

@@ -470,7 +470,7 @@ async def test_a_node_with_another_disk_than_it_was_known_with_is_not_heard() ->
 
         assert await refused(wiped, one, as_id=2) == (
             "former_store: node 2 refuses: node 1 has store 'wiped', and is known with 'store-1': "
-            "its disk was replaced since. Put the new one back, or empty the data folder, and start it"
+            "its disk was replaced since. Put the new one back, or move the data folder away, and start it"
         )
         assert (mailbox.greetings, mailbox.messages) == ([], [])
 

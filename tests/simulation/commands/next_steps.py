@@ -4,8 +4,9 @@ from collections.abc import Mapping, Sequence
 
 _EMPTY_FOLDER_HINTS = (
     "empty its data folder",
-    "empty those of the others",
-    "empty the data folder here",
+    "move its data folder away",
+    "move those of the others away",
+    "move the data folder here away",
     "empty this node's data folder",
 )
 _RETRY_HINTS = ("try again", "repeat the request")
@@ -41,7 +42,7 @@ NEXT_STEPS: Mapping[str, Sequence[str]] = {
     "outcome_unknown": _RETRY_HINTS,
     "transfer_failed": ("start one first", *_RETRY_HINTS),
     "trouble": (
-        "or empty the data folder, and start it",
+        "or move the data folder away, and start it",
         "To move the node, stop it there first",
         *_EMPTY_FOLDER_HINTS,
         *_COMMAND_HINTS,
