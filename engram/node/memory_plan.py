@@ -1,4 +1,6 @@
-"""Divides a node's memory between its parts. Nothing else decides on the size of a cache, on frontends, or on parsers.
+"""Divides a node's memory between its parts. Nothing else decides on the size of the indexes, on frontends, or on parsers.
+
+The sizes of all other caches follow from that of the indexes, by the table in `util/cache_sizes.py`.
 
 Under the limit of a container or a service, what the node cannot do without is set aside first. The caches get the
 next part, then the parsers, and frontends what is left. Without a limit, only the number of frontends follows the
@@ -15,16 +17,16 @@ from functools import partial
 from typing import Final, NamedTuple
 
 from engram.file_formats.extractor import PARSER_LIMITS, PARSERS_MAX, FreeMemory, ParserMemory
-from engram.recall.files.cache import CACHE_BYTES_MIN as FILE_CACHE_BYTES_MIN
 from engram.settings.config import MEBIBYTE, PRETRAINED_EMBEDDERS, Config
 from engram.util import cgroup, system
+from engram.util.cache_sizes import Holder, sum_cache_bytes, sum_divided_bytes
 
 CODE_SHARE: Final = 1 / 10
 CODE_BYTES_MAX: Final = 256 * MEBIBYTE
 """For mapped libraries. The kernel can drop their pages, but a node that must read them again and again hardly runs."""
 
-MAIN_PROCESS_BYTES: Final = 224 * MEBIBYTE
-"""With the built-in embedder, SQLite's caches and the requests in progress."""
+MAIN_PROCESS_BYTES: Final = 160 * MEBIBYTE
+"""With the built-in embedder and the requests in progress, but without its caches. It has 135 after its first prompt."""
 
 RECALL_MODEL_BYTES: Final = 160 * MEBIBYTE
 """The weights in use, which all processes share."""
@@ -33,15 +35,15 @@ SMALL_MODEL_BYTES: Final = 128 * MEBIBYTE
 LARGE_MODEL_BYTES: Final = 512 * MEBIBYTE
 """For a pretrained embedder or a reranker: MiniLM, and any other."""
 
-FEEDS_BYTES: Final = 216 * MEBIBYTE
+FEEDS_BYTES: Final = 116 * MEBIBYTE
 LONG_TEXTS_BYTES: Final = 80 * MEBIBYTE
 RECALL_PROCESS_BYTES: Final = 56 * MEBIBYTE
-"""The processes that end when they are idle. A parser can use their room then."""
+"""The processes that end when they are idle, without their caches. A parser can use their room then."""
 
 PARSER_BYTES: Final = 512 * MEBIBYTE
 """Enough for all but the largest files. No frontend starts at the cost of this."""
 
-FRONTEND_BYTES: Final = 96 * MEBIBYTE
+FRONTEND_BYTES: Final = 80 * MEBIBYTE
 """What each frontend has without its caches and its process for long texts; as much again is shared by all."""
 
 FRONTENDS_MAX: Final = 8
@@ -54,9 +56,6 @@ CACHE_BYTES_PER_FRONTEND: Final = 64 * MEBIBYTE
 """Busy frontends hold copies of the same indexes, so with a fixed total, more cores would keep fewer users in memory."""
 
 CACHE_BYTES_MIN: Final = 16 * MEBIBYTE
-
-CACHE_FACTOR: Final = 2.25
-"""All caches besides that of files, as a multiple of `ENGRAM_RECALL_CACHE_MB`: each takes a share of it."""
 
 LIMIT_ADVICE: Final = "NODE_MEMORY with Compose, resources.limits.memory with Helm, or MemoryMax with systemd"
 
@@ -128,16 +127,25 @@ def _build_plan(config: Config, limit: cgroup.MemoryLimit | None, automatic_coun
         total_bytes = max(cache_bytes, count * CACHE_BYTES_PER_FRONTEND)
     if limit is None:
         return MemoryPlan(count, cache_bytes, total_bytes)
-    file_cache_bytes = max(cache_bytes, FILE_CACHE_BYTES_MIN) + count * FILE_CACHE_BYTES_MIN
+    feeds_bytes = FEEDS_BYTES + sum_cache_bytes(Holder.FEEDS, cache_bytes)
     shares = {
         "code": min(int(CODE_SHARE * limit.size_bytes), CODE_BYTES_MAX),
         "main": MAIN_PROCESS_BYTES,
         "models": _estimate_models(config),
-        "caches": int(CACHE_FACTOR * total_bytes) + file_cache_bytes,
+        "caches": _sum_caches(config, 1 + count, cache_bytes, total_bytes),
         "frontends": count and FRONTEND_BYTES + count * (FRONTEND_BYTES + LONG_TEXTS_BYTES),
-        "helpers": FEEDS_BYTES + LONG_TEXTS_BYTES + (RECALL_PROCESS_BYTES if _runs_recall_model(config) else 0),
+        "helpers": feeds_bytes + LONG_TEXTS_BYTES + (RECALL_PROCESS_BYTES if _runs_recall_model(config) else 0),
     }
     return MemoryPlan(count, cache_bytes, total_bytes, limit, shares)
+
+
+def _sum_caches(config: Config, process_count: int, cache_bytes: int, total_bytes: int) -> int:
+    """Return the limits of the caches of the main process and the frontends."""
+    holders = [Holder.MAIN, *[Holder.EACH] * process_count]
+    if config.embedder in PRETRAINED_EMBEDDERS:
+        holders.append(Holder.EMBEDDER)
+    divided_bytes = sum_divided_bytes(process_count, index_bytes=cache_bytes, total_index_bytes=total_bytes)
+    return divided_bytes + sum(sum_cache_bytes(holder, cache_bytes) for holder in holders)
 
 
 def _runs_recall_model(config: Config) -> bool:

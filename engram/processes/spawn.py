@@ -17,7 +17,10 @@ DETACHED: Final[Mapping[str, Any]] = {
 """Options of `Popen` for a child that does not get the terminal's Ctrl-C. Each is ignored where the other applies."""
 
 OOM_SCORE_ADJUSTMENT: Final = 1000
-"""The highest: when memory runs out, Linux kills any child before the main process, which can start it again."""
+"""The highest: when memory runs out, Linux kills any child before the main process, which can start it again.
+
+Kubernetes has all processes of a container killed together, so there the memory plan is the only guard.
+"""
 
 
 def start_python(

@@ -1,7 +1,7 @@
 """The limits that Linux's control groups put on this process: a container's, a pod's, or those of a systemd unit.
 
 A limit can be on the process's own group or on any above it, and the lowest holds. A container usually sees its own
-group as the root, so folders that do not exist are skipped.
+group as the root, so folders that do not exist are skipped. Only version 1 tells it the limit of the hidden groups above that.
 """
 
 import math
@@ -12,27 +12,34 @@ from typing import NamedTuple
 
 
 class MemoryLimit(NamedTuple):
-    """A limit, and the folder of the group that has it."""
+    """A limit, and the folder of the group that has it; if that is hidden, of the outermost visible one."""
 
     size_bytes: int
     folder: Path
 
     def read_used_bytes(self) -> int:
         """Return what all processes of the group hold, without cached files, which the kernel can drop; 0 if unknown."""
-        sizes = dict(line.partition(" ")[::2] for line in _read(self.folder / "memory.stat").splitlines())
+        sizes = _read_statistics(self.folder)
         keys = ("anon", "shmem") if "anon" in sizes else ("total_rss", "total_shmem")  # versions 2 and 1
         return sum(int(sizes.get(key, 0)) for key in keys)
 
 
 def find_memory_limit(root: Path = Path("/")) -> MemoryLimit | None:
-    """Return the lowest limit. Version 1 gives a huge number where it has none."""
-    limits = [
-        MemoryLimit(int(text), folder)
-        for controller, name in (("", "memory.max"), ("memory", "memory.limit_in_bytes"))
+    """Return the lowest limit. Version 1 gives a huge number where it has none.
+
+    `memory.high` counts, too: above it the kernel does not kill the node, but slows it until it is of no use.
+    """
+    texts = [
+        (_read(folder / name), folder)
+        for controller, name in (("", "memory.max"), ("", "memory.high"), ("memory", "memory.limit_in_bytes"))
         for folder in _list_groups(root, controller)
-        if (text := _read(folder / name).strip()).isdecimal()
     ]
-    return min(limits, default=None)
+    texts += [
+        (_read_statistics(folder).get("hierarchical_memory_limit", ""), folder)
+        for folder in _list_groups(root, "memory")
+    ]
+    # Of equal limits the outermost group wins: its use includes that of the others.
+    return min((MemoryLimit(int(text), folder) for text, folder in texts if text.strip().isdecimal()), default=None)
 
 
 def find_core_limit(root: Path = Path("/")) -> int | None:
@@ -55,6 +62,10 @@ def _list_groups(root: Path, controller: str) -> Iterator[Path]:
             group = PurePosixPath(path)
     for each in (group, *group.parents):
         yield root.joinpath("sys/fs/cgroup", controller, *each.parts[1:])
+
+
+def _read_statistics(folder: Path) -> dict[str, str]:
+    return dict(line.partition(" ")[::2] for line in _read(folder / "memory.stat").splitlines())
 
 
 def _read(path: Path) -> str:

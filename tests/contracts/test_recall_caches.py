@@ -16,7 +16,6 @@ from engram.projections.primary.cache import ReadCache
 from engram.projections.state_machine.state import PRESENT
 from engram.recall.context.selection import exchanges
 from engram.recall.documents.search import DocumentSearcher, DocumentSearchRequest
-from engram.recall.files import cache as file_cache
 from engram.recall.files.cache import FileIndexCache
 from engram.recall.hits.search_types import Line, SearchRequest, SessionLines
 from engram.recall.index.cache import IndexCache
@@ -32,6 +31,7 @@ from engram.recall.scope.pruning import PrunedScope
 from engram.recall.search.key_cache import KeyIndexCache
 from engram.recall.search.ranking_cache import Ranking, RankingCache
 from engram.recall.text.text_cache import TEXT_CACHES, TextScope, cache_by_text, enter_text_scope
+from engram.util.cache_sizes import CacheSize
 from tests.api.node import running_node
 from tests.deadlines import DEADLINE_S
 
@@ -152,7 +152,7 @@ async def test_a_rebuild_empties_it(node, cache) -> None:
 
 
 async def test_it_shrinks_with_the_limit_unless_its_size_is_fixed(node, cache, monkeypatch) -> None:
-    monkeypatch.setattr(file_cache, "CACHE_BYTES_MIN", 0)
+    monkeypatch.setattr(CacheSize, "compute_bytes", lambda size, index_bytes: int(size.share * index_bytes))
     await fill(node, cache, "a")
     size = await fill(node, cache, "b")
 

@@ -7,6 +7,7 @@ import pytest
 from engram.node.memory_plan import FRONTENDS_MAX, Machine, detect_machine, plan_memory, plan_parser_memory
 from engram.settings.config import Config
 from engram.util import system
+from engram.util.cache_sizes import CACHE_SIZES, Holder, sum_cache_bytes
 from engram.util.cgroup import MemoryLimit
 
 pytestmark = pytest.mark.linux("only it has frontends and control groups")
@@ -50,11 +51,27 @@ def test_the_defaults_fit_into_one_gibibyte_with_smaller_caches():
     assert planned.cache_bytes < 128 * MIB
 
 
-@pytest.mark.parametrize(("limit", "frontends"), [(2 * GIB, 0), (5 * GIB // 2, 2), (8 * GIB, 8)])
+@pytest.mark.parametrize(("limit", "frontends"), [(2 * GIB, 0), (3 * GIB, 2), (8 * GIB, 8)])
 def test_frontends_get_only_what_caches_and_a_parser_leave(limit, frontends):
     planned = plan(limit=limit)
 
     assert (planned.frontend_count, planned.cache_bytes) == (frontends, 128 * MIB)
+
+
+def test_each_frontend_is_planned_with_its_own_caches():
+    two, three = (plan(limit=8 * GIB, ENGRAM_FRONTS=count).shares["caches"] for count in "23")
+
+    assert three - two == CACHE_SIZES["files"].bytes_min + sum_cache_bytes(Holder.EACH, 128 * MIB)
+
+
+@pytest.mark.parametrize("name", CACHE_SIZES)
+def test_the_plan_counts_every_cache(monkeypatch, name):
+    before = sum(plan(limit=8 * GIB, ENGRAM_FRONTS="0", EMBEDDER="minilm").shares.values())
+    size_bytes = CACHE_SIZES[name].compute_bytes(128 * MIB)
+
+    monkeypatch.delitem(CACHE_SIZES, name)
+
+    assert before - sum(plan(limit=8 * GIB, ENGRAM_FRONTS="0", EMBEDDER="minilm").shares.values()) == size_bytes
 
 
 def test_a_model_takes_its_room_from_the_caches():

@@ -37,10 +37,27 @@ def build_root(root, groups, files):
             },
             id="unit of version 1",
         ),
+        pytest.param(
+            "4:memory:/ecs/task/abc",
+            {"memory/memory.limit_in_bytes": NO_LIMIT_V1, "memory/memory.stat": "rss 1\nhierarchical_memory_limit 500"},
+            id="hidden parent of version 1",
+        ),
+        pytest.param("0::/a", {"a/memory.max": 900, "a/memory.high": 500}, id="throttled unit"),
+        pytest.param("0::/a", {"a/memory.max": 500, "a/memory.high": "max"}, id="unit that is not throttled"),
     ],
 )
 def test_the_lowest_memory_limit_on_the_way_to_the_root_counts(tmp_path, groups, files):
     assert find_memory_limit(build_root(tmp_path, groups, files)).size_bytes == 500
+
+
+def test_an_inherited_limit_goes_with_the_use_of_the_group_that_has_it(tmp_path):
+    files = {
+        "memory/a/memory.limit_in_bytes": 500,
+        "memory/a/memory.stat": "hierarchical_memory_limit 500\ntotal_rss 300",
+        "memory/a/b/memory.stat": "hierarchical_memory_limit 500\ntotal_rss 30",
+    }
+
+    assert find_memory_limit(build_root(tmp_path, "4:memory:/a/b", files)).read_used_bytes() == 300
 
 
 @pytest.mark.parametrize(

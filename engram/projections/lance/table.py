@@ -17,6 +17,7 @@ from engram.disk import batches
 from engram.disk import files as disk
 from engram.projections.lance.lazy_import import import_lancedb
 from engram.util.allocator import trim_memory
+from engram.util.cache_sizes import CACHE_SIZES
 
 FRAGMENT_BYTES: Final = 2 * 1024 * 1024
 """The size up to which fragments are written: about 1 700 short messages. Those below half of it are merged, those above twice are split."""
@@ -36,9 +37,9 @@ SCAN_ROWS: Final = 4096
 RANGE_BATCHES: Final = 4
 """One batch of the read models takes less room here than this many, with the rest of its last entry and vectors of twice the size."""
 
-METADATA_CACHE_BYTES: Final = 16 * 1024 * 1024
-INDEX_CACHE_BYTES: Final = 64 * 1024 * 1024
-"""Lance's two caches, which would take gigabytes if there were enough rows. Only searches fill the second."""
+METADATA_CACHE_BYTES: Final = CACHE_SIZES["lance_metadata"].bytes_max
+INDEX_CACHE_BYTES: Final = CACHE_SIZES["lance_indexes"].bytes_max
+"""Lance's two caches, which would take gigabytes if there were enough rows."""
 
 _log = logging.getLogger(__name__)
 

@@ -11,10 +11,8 @@ from typing import Any, Final, NamedTuple
 from engram.projections.primary.conversation import Conversation
 from engram.projections.primary.rows import MessageKey, MessageRow, RecordRow, message_key
 from engram.projections.primary.session_lists import SessionList
+from engram.util.cache_sizes import CACHE_SIZES
 from engram.util.lru import LRU
-
-BYTES_MAX: Final = 8 * 1024 * 1024
-"""The limit of each cache: some 8 000 messages of a few sentences."""
 
 MESSAGE_BYTES: Final = 600
 """Approximate size of a cached message without its texts."""
@@ -69,18 +67,34 @@ class ResultCache:
 class ReadCache:
     """Caches of messages and of conversations, each with a maximum size."""
 
-    def __init__(self, bytes_max: int = BYTES_MAX) -> None:
-        self._messages: LRU[MessageKey, MessageRow] = LRU(bytes_max)
-        self._conversations: LRU[ConversationCacheKey, Conversation] = LRU(bytes_max)
-        self._derived: LRU[Hashable, _Entry] = LRU(bytes_max)
+    def __init__(self) -> None:
+        self._messages: LRU[MessageKey, MessageRow] = LRU(0)
+        self._conversations: LRU[ConversationCacheKey, Conversation] = LRU(0)
+        self._derived: LRU[Hashable, _Entry] = LRU(0)
         """Values derived from records, each with the version of these."""
-        self._extracts: LRU[tuple[int, Callable[..., Any]], MessageExtracts[Any]] = LRU(bytes_max)
-        self._from_messages: LRU[Hashable, _Entry] = LRU(4 * bytes_max)
+        self._extracts: LRU[tuple[int, Callable[..., Any]], MessageExtracts[Any]] = LRU(0)
+        self._from_messages: LRU[Hashable, _Entry] = LRU(0)
         """Values derived from messages, each with its session and version. A long run needs those of some 1 000 at each step."""
-        self.session_lists: LRU[Hashable, SessionList] = LRU(2 * bytes_max)
-        self._results: LRU[Hashable, _Entry] = LRU(2 * bytes_max)
+        self.session_lists: LRU[Hashable, SessionList] = LRU(0)
+        self._results: LRU[Hashable, _Entry] = LRU(0)
         self.generation = 0
         """Incremented by `clear`: data that was read before a deletion must not be cached after it."""
+        self.resize(CACHE_SIZES["reads"].bytes_max)
+
+    def resize(self, bytes_max: int) -> None:
+        """Divide a limit between the caches. Of 96 MiB, the messages get room for some 8 000 of a few sentences."""
+        weights: Sequence[tuple[LRU[Any, Any], int]] = (
+            (self._messages, 1),
+            (self._conversations, 1),
+            (self._derived, 1),
+            (self._extracts, 1),
+            (self._from_messages, 4),
+            (self.session_lists, 2),
+            (self._results, 2),
+        )
+        total_weight = sum(weight for _, weight in weights)
+        for cache, weight in weights:
+            cache.resize(bytes_max * weight // total_weight)
 
     def get_messages(self, keys: Iterable[MessageKey]) -> dict[MessageKey, MessageRow]:
         """Return those of the messages that are cached."""

@@ -24,6 +24,7 @@ from engram.recall.index.index_thread import IndexThread
 from engram.recall.index.recall_cache import SessionCache
 from engram.recall.text.questions import QUESTION_CHARACTERS_MAX, QuestionDetector
 from engram.session_ids import parse_namespace_labels
+from engram.util.cache_sizes import CACHE_SIZES
 
 DOCUMENTS_MAX: Final = 200_000
 """Documents of one search by a question: of more, the namespaces that changed last are searched."""
@@ -48,9 +49,6 @@ INLINE_CHARACTERS_MAX: Final = 16_384
 
 FOLD_SLICE_DOCUMENTS: Final = 256
 """Documents that an index takes at a time: other searches get their turn in between."""
-
-CACHE_SHARE: Final = 4
-"""The limit of recall index memory divided by this is the limit for document indexes."""
 
 SMALL_DOCUMENTS, SMALL_NAMESPACES, SMALL_QUERY_CHARACTERS = 2_048, 16, 400
 """A search within these limits is ranked on the event loop: the way to the thread and back would cost more."""
@@ -118,7 +116,7 @@ class DocumentSearcher(SessionCache[DocumentIndex]):
         super().__init__(cache_bytes_max)
 
     def _compute_size_limit(self, cache_bytes_max: int) -> int:
-        return cache_bytes_max // CACHE_SHARE
+        return CACHE_SIZES["documents"].compute_bytes(cache_bytes_max)
 
     async def _remove_deleted(self, key: int, value: DocumentIndex) -> bool:
         """Remove deleted and replaced documents. The next search adds the new versions."""

@@ -23,9 +23,7 @@ from engram.recall.files.turns import finish_steps
 from engram.recall.index.recall_cache import Build, SessionCache
 from engram.recall.models.recall_model import COVERAGE_MIN
 from engram.recall.models.record_vectors import VectorSource
-
-CACHE_BYTES_MIN: Final = 128 * 1024 * 1024
-"""Room for the largest indexes of a user and an agent. With less, each context could push out the one to build the other."""
+from engram.util.cache_sizes import CACHE_SIZES
 
 CONTEXT_WAIT_S: Final = 2.0
 """How long a context waits for an index: enough to build that of 1 000 pages."""
@@ -49,6 +47,7 @@ class FileIndexCache(SessionCache[FileIndex]):
 
     def __init__(self, reads: PrimaryReads, builder: FileIndexBuilder, cache_bytes_max: int) -> None:
         self._reads = reads
+        self._size = CACHE_SIZES["files"].lower_minimum(cache_bytes_max)
         super().__init__(cache_bytes_max)
         self.builder: Final = builder
         """Public for the node, which waits for its saves before it stops."""
@@ -62,7 +61,7 @@ class FileIndexCache(SessionCache[FileIndex]):
         self.builder.close()
 
     def _compute_size_limit(self, cache_bytes_max: int) -> int:
-        return max(cache_bytes_max, CACHE_BYTES_MIN)
+        return self._size.compute_bytes(cache_bytes_max)
 
     async def _remove_deleted(self, key: int, value: FileIndex) -> bool:
         """Remove deleted and replaced files."""

@@ -17,6 +17,7 @@ from engram.projections.primary.rows import RecallBlob, SessionRow
 from engram.projections.primary.schema import UNSEALED_ROWS_MIN
 from engram.projections.primary.store import PrimaryStore
 from engram.recall.index.cache import IndexCache
+from engram.util.cache_sizes import CACHE_SIZES
 from engram.util.clock import Clock
 
 GROWTH_DIVISOR = 16
@@ -43,9 +44,6 @@ QUIET_S = 1.0
 IMPORT_MESSAGES_MIN = 256
 """So many new messages count as an import: once the writes end, the next round begins, and takes every session to be at rest."""
 
-QUEUE_BYTES_MAX = 64 * 1024 * 1024
-"""Limit of indexes that searches had to build and that are not stored yet. Further ones are not stored, but built again when needed."""
-
 BATCH_BYTES = 128 * 1024
 """Queued indexes share a transaction until it has this size: writes wait for it."""
 
@@ -69,7 +67,7 @@ class IndexSaveQueue:
 
     async def enqueue(self, session_key: int, blob: RecallBlob) -> None:
         """Queue an index to be stored soon; drop it if the queue is full."""
-        if self._queue_bytes + len(blob.data) <= QUEUE_BYTES_MAX:
+        if self._queue_bytes + len(blob.data) <= CACHE_SIZES["unsaved_indexes"].bytes_max:
             self._queue.append((session_key, blob))
             self._queue_bytes += len(blob.data)
             self._has_queued.set()

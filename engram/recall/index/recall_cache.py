@@ -8,6 +8,7 @@ from typing import Any, Final
 from weakref import WeakValueDictionary
 
 from engram.recall.text.text_cache import TEXT_CACHES
+from engram.util.cache_sizes import CACHE_SIZES
 from engram.util.lru import LRU
 
 FORGET_TIMEOUT_S: Final = 2.0
@@ -71,7 +72,7 @@ class RecallCache[Key: Hashable, Value]:
 
     def _compute_size_limit(self, cache_bytes_max: int) -> int:
         """Return this cache's limit, given the process's part of ENGRAM_RECALL_CACHE_MB."""
-        return cache_bytes_max
+        return CACHE_SIZES["indexes"].compute_bytes(cache_bytes_max)
 
     def _find_keys(self, session_keys: Collection[int]) -> Iterable[Key]:
         """Return the keys whose values, cached or being built, may have data of these sessions."""

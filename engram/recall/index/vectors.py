@@ -8,6 +8,7 @@ import numpy as np
 import numpy.typing as npt
 
 from engram.recall.index.postings import GrowableArray
+from engram.util.cache_sizes import CACHE_SIZES
 
 QUANTUM_MAX = 127
 """The largest absolute value of a vector is scaled to this."""
@@ -18,7 +19,7 @@ block of `allocator.MMAP_BYTES_MIN` may be mapped anew for each session, and its
 
 FLOAT_BYTES = 4
 
-FLOAT_CACHE_BYTES: Final = 8 * 1024 * 1024
+FLOAT_CACHE_BYTES: Final = CACHE_SIZES["floats"].bytes_max
 """Size of the cache of vectors as floats: converting them takes two thirds of the time of a comparison. A conversation is searched
 repeatedly, and the cache holds about eight sessions of a thousand messages.
 """

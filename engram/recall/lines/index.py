@@ -15,12 +15,10 @@ from engram.recall.index.index_thread import IndexThread
 from engram.recall.index.recall_cache import RecallCache
 from engram.recall.index.session import SessionIndex
 from engram.recall.ranking.filters import MessageLabels
+from engram.util.cache_sizes import CACHE_SIZES
 
 BLOCK_LINES: Final = 256
 """Lines of one index. A new line then rebuilds only the last block, and other searches get their turn between two blocks."""
-
-CACHE_SHARE: Final = 8
-"""The limit of recall index memory divided by this is the limit for the indexes of lines."""
 
 
 class LineBlock(NamedTuple):
@@ -76,7 +74,7 @@ class LineIndexCache(RecallCache[tuple[int, LineKind], Mapping[int, SessionIndex
         return blocks
 
     def _compute_size_limit(self, cache_bytes_max: int) -> int:
-        return cache_bytes_max // CACHE_SHARE
+        return CACHE_SIZES["lines"].compute_bytes(cache_bytes_max)
 
     def _find_keys(self, session_keys: Collection[int]) -> Iterable[tuple[int, LineKind]]:
         return product(session_keys, get_args(LineKind))

@@ -11,10 +11,8 @@ from typing import Final, NamedTuple, Protocol
 from engram.events import RecallModelName
 from engram.inference.pretrained.recall_model import EncodedQuestion
 from engram.inference.pretrained.sentence_model import QueryTokens
+from engram.util.cache_sizes import CACHE_SIZES
 from engram.util.lru import LRU
-
-TOKENS_BYTES_MAX: Final = 12 * 1024 * 1024
-"""About 400 questions."""
 
 VECTORS_MAX: Final = 4_096
 """3 MB. They outlast the tokens, or a worker that is some seconds behind would read every question again."""
@@ -57,7 +55,7 @@ class QuestionCache:
     """The `SharedQuestions` of the main process. Only the event loop may use it."""
 
     def __init__(self) -> None:
-        self._tokens: LRU[QuestionKey, QueryTokens] = LRU(TOKENS_BYTES_MAX)
+        self._tokens: LRU[QuestionKey, QueryTokens] = LRU(CACHE_SIZES["question_tokens"].bytes_max)
         self._vectors: LRU[QuestionKey, bytes] = LRU(VECTORS_MAX)
         self._claims: dict[QuestionKey, tuple[asyncio.Event, asyncio.TimerHandle]] = {}
         self.generation = 0

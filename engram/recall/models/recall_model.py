@@ -36,15 +36,13 @@ from engram.recall.ranking.query_vectors import (
     QUERY_CHARS_MAX,
     RemoteEmbeddings,
 )
+from engram.util.cache_sizes import CACHE_SIZES
 
 COVERAGE_MIN: Final = 0.75
 """A model ranks once this share of the messages outside the conversation is read. The others keep their built-in vectors."""
 
 IDLE_S: Final = 60.0
 """After so long without a text, the memory of its weights is given back."""
-
-CACHE_SHARE: Final = 2
-"""The limit of recall index memory divided by this is the limit for its vectors."""
 
 _CacheKey = tuple[RecallModelName, tuple[int, ...]]
 
@@ -149,7 +147,7 @@ class RecallModels(RecallCache[_CacheKey, MessageVectors]):
         self.by_name: Final = {name: RecallModel(name, reads, questions, metrics) for name in RECALL_MODELS}
 
     def _compute_size_limit(self, cache_bytes_max: int) -> int:
-        return cache_bytes_max // CACHE_SHARE
+        return CACHE_SIZES["model_vectors"].compute_bytes(cache_bytes_max)
 
     def _find_keys(self, session_keys: Collection[int]) -> Iterable[_CacheKey]:
         deleted = set(session_keys)

@@ -14,9 +14,7 @@ from engram.projections.primary.reads import PrimaryReads
 from engram.projections.primary.rows import LabelRow, SessionRow
 from engram.recall.index.recall_cache import SessionCache
 from engram.recall.ranking.filters import MessageLabels
-
-LABELS_BYTES_MAX: Final = 16 * 1024 * 1024
-"""About 60 000 messages with two keys each. Reading them again takes some 5 us a message."""
+from engram.util.cache_sizes import CACHE_SIZES
 
 PAGE_ROWS: Final = 4096
 """Messages that are read at once: some 20 ms in which other reads wait."""
@@ -43,7 +41,7 @@ class _CachedLabels(NamedTuple):
 class LabelCache(SessionCache[_CachedLabels]):
     """Labels by session key."""
 
-    def __init__(self, reads: PrimaryReads, *, bytes_max: int = LABELS_BYTES_MAX) -> None:
+    def __init__(self, reads: PrimaryReads, *, bytes_max: int = CACHE_SIZES["labels"].bytes_max) -> None:
         self._reads = reads
         self._bytes_max = bytes_max
         super().__init__(bytes_max)

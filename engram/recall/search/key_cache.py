@@ -1,7 +1,7 @@
 """Builds the indexes of search keys away from the event loop, and keeps the latest one of each owner."""
 
 from collections.abc import Collection, Iterable, Sequence
-from typing import Final, NamedTuple
+from typing import NamedTuple
 from weakref import ReferenceType, ref
 
 import msgspec
@@ -17,9 +17,7 @@ from engram.recall.index.recall_cache import RecallCache
 from engram.recall.index.vectors import Floats
 from engram.recall.models.record_vectors import VectorSource
 from engram.recall.ranking.search_keys import KEY_BYTES, KeyIndex, MessageKeys
-
-CACHE_SHARE: Final = 8
-"""The limit of recall index memory divided by this is the limit for the indexes of keys."""
+from engram.util.cache_sizes import CACHE_SIZES
 
 
 class _Entry(NamedTuple):
@@ -65,7 +63,7 @@ class KeyIndexCache(RecallCache[tuple[str, str], _Entry]):
         return entry.with_model if is_embedded else entry.builtin
 
     def _compute_size_limit(self, cache_bytes_max: int) -> int:
-        return cache_bytes_max // CACHE_SHARE
+        return CACHE_SIZES["keys"].compute_bytes(cache_bytes_max)
 
     def _find_keys(self, session_keys: Collection[int]) -> Iterable[tuple[str, str]]:
         cached = self._values.find_keys(lambda entry: entry.builtin.has_any_session(session_keys))

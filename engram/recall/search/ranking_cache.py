@@ -19,9 +19,7 @@ from engram.recall.ranking.rank import RankedRow
 from engram.recall.ranking.standing_rows import StandingKeys
 from engram.recall.ranking.top_hits import RankResult
 from engram.recall.scope.pruning import PrunedScope
-
-CACHE_SHARE: Final = 8
-"""The limit of recall index memory divided by this is the limit for rankings, of some 12 KB each."""
+from engram.util.cache_sizes import CACHE_SIZES
 
 ENTRY_BYTES: Final = 400
 SESSION_KEY_BYTES: Final = 8
@@ -78,7 +76,7 @@ class RankingCache(RecallCache[_CacheKey, bytes]):
         return ranking
 
     def _compute_size_limit(self, cache_bytes_max: int) -> int:
-        return cache_bytes_max // CACHE_SHARE
+        return CACHE_SIZES["rankings"].compute_bytes(cache_bytes_max)
 
     def _find_keys(self, session_keys: Collection[int]) -> Iterable[_CacheKey]:
         deleted = set(session_keys)

@@ -93,6 +93,7 @@ from engram.recall.search.ranking_cache import Ranking, RankingCache
 from engram.recall.text.instructions import clear_parsed_sentences
 from engram.recall.text.terms import extract_query_terms
 from engram.recall.text.text_cache import cache_by_text
+from engram.util.cache_sizes import CACHE_SIZES
 from engram.util.clock import Clock, SystemClock
 
 SMALL_ROWS: Final = 2_048
@@ -170,7 +171,8 @@ class Searcher:
         self._is_embedder_missing = False
         self._metrics = metrics
         self._clock = clock if clock is not None else SystemClock()
-        self._labels = LabelCache(reads)
+        reads.resize_cache(cache_bytes_max)
+        self._labels = LabelCache(reads, bytes_max=CACHE_SIZES["labels"].compute_bytes(cache_bytes_max))
         self._frames = ScopeFrameCache()
         self.indexes = cache.IndexCache(
             reads,

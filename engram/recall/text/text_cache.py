@@ -15,11 +15,10 @@ from functools import wraps
 from operator import attrgetter
 from typing import Any, Final, NamedTuple, cast
 
-CACHE_SHARE: Final = 8
-"""The limit of recall index memory divided by this is their limit, ..."""
+from engram.util.cache_sizes import CACHE_SIZES
 
 DEFAULT_BYTES_MAX: Final = 4 * 1024 * 1024
-"""... and this in a process without a searcher."""
+"""Their limit in a process without a searcher."""
 
 KEY_BYTES_MAX: Final = 16_000
 """A longer text is a document, and is not kept."""
@@ -119,7 +118,7 @@ class TextCaches:
     def resize(self, cache_bytes_max: int) -> None:
         """Take their share of a limit."""
         with self._lock:
-            self._bytes_max = cache_bytes_max // CACHE_SHARE
+            self._bytes_max = CACHE_SIZES["texts"].compute_bytes(cache_bytes_max)
             self._shrink_to(self._bytes_max)
 
     def forget(self, session_keys: Collection[int]) -> None:
