@@ -74,6 +74,9 @@ class ServerProcess:
     is_forked = False
     """Whether to fork servers from a process that has already imported engram, where that affects only the start time."""
 
+    probe_path = "/ready"
+    """A server has started when this path returns 200."""
+
     def __init__(
         self, folder: Path, port: int, environ: Mapping[str, str] | None = None, *, python: Path | None = None
     ) -> None:
@@ -195,7 +198,7 @@ class ServerProcess:
 
     def _is_ready(self) -> bool:
         try:
-            with urllib.request.urlopen(f"{self.url}/ready", timeout=5) as response:
+            with urllib.request.urlopen(f"{self.url}{self.probe_path}", timeout=5) as response:
                 return bool(response.status == 200)
         except urllib.error.URLError, OSError:
             return False

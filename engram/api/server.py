@@ -9,7 +9,7 @@ import ssl
 from collections.abc import Callable
 from functools import partial
 from operator import itemgetter
-from typing import Never, Protocol
+from typing import Never
 
 from aiohttp import StreamReader, web
 from aiohttp.abc import AbstractStreamWriter
@@ -18,8 +18,10 @@ from aiohttp.http import RawRequestMessage
 from engram.api.app import Application
 from engram.api.connection import ClientConnection
 from engram.api.http.body_rate_limit import BodyRateLimiter
-from engram.api.http.connection_limits import BACKLOG, ConnectionLimits, abort_connection, default_connection_limits
-from engram.api.http.tls import HANDSHAKE_S, TlsAddress, TlsSite
+from engram.api.http.connection_limits import ConnectionLimits, abort_connection, default_connection_limits
+from engram.api.http.sites import AcceptingSite, ListeningSite
+from engram.api.http.tls import HANDSHAKE_S, TlsAddress
+from engram.util.addresses import Address, choose_local_host
 
 _log = logging.getLogger(__name__)
 
@@ -245,29 +247,7 @@ class HttpConnectionRunner:
             await self._runner.cleanup()
 
 
-class ListenerSite(Protocol):
-    """A listener on an address, with the interface of aiohttp's sites."""
-
-    @property
-    def name(self) -> str:
-        """Its URL."""
-
-    @property
-    def port(self) -> int:
-        """The port it listens on."""
-
-    async def start(self) -> None:
-        """Listen; raises OSError where that is not possible."""
-
-
-type TlsSiteFactory = Callable[[web.BaseRunner, TlsAddress], ListenerSite]
-
-
-class SiteFactory(Protocol):
-    """Returns a site for the connections of a runner."""
-
-    def __call__(self, runner: web.BaseRunner, host: str, port: int, *, backlog: int) -> ListenerSite:
-        """`port` 0: any free one."""
+type SiteFactory = Callable[[web.BaseRunner, str, int, ssl.SSLContext | None], ListeningSite]
 
 
 class HttpServer(HttpConnectionRunner):
@@ -282,23 +262,21 @@ class HttpServer(HttpConnectionRunner):
         stop_s: float = 10.0,
         limits: ConnectionLimits | None = None,
         tls: TlsAddress | None = None,
-        make_site: SiteFactory = web.TCPSite,
-        make_tls_site: TlsSiteFactory = TlsSite,
+        make_site: SiteFactory = AcceptingSite,
     ) -> None:
         """Prepare to serve on `host`, a name or an address of either family, brackets allowed; port 0: any free one.
 
         `stop_s` is how long requests in flight may take once the server is stopping. Without `limits` it has the
         limits that suit the process. `tls` is a second address, which it serves over TLS. `make_site`
-        returns the listener on the plain address, `make_tls_site` that on the other.
+        returns the listener on each address.
         """
         super().__init__(application, stop_s=stop_s, limits=limits)
         self._host = host.removeprefix("[").removesuffix("]")
         self._port = port
         self._make_site = make_site
-        self._make_tls_site = make_tls_site
-        self._site: ListenerSite | None = None
+        self._site: ListeningSite | None = None
         self._tls = tls
-        self._tls_site: ListenerSite | None = None
+        self._tls_site: ListeningSite | None = None
 
     @property
     def port(self) -> int:
@@ -313,8 +291,12 @@ class HttpServer(HttpConnectionRunner):
     @property
     def url(self) -> str:
         """Its URL."""
-        host = f"[{self._host}]" if ":" in self._host else self._host
-        return f"http://{host}:{self.port}"
+        return f"http://{Address(self._host, self.port)}"
+
+    @property
+    def local_url(self) -> str:
+        """The URL at which this machine reaches it."""
+        return f"http://{Address(choose_local_host(self._host), self.port)}"
 
     @property
     def tls_url(self) -> str | None:
@@ -328,10 +310,10 @@ class HttpServer(HttpConnectionRunner):
             OSError: An address cannot be bound.
         """
         runner = await self.open()
-        site = self._make_site(runner, self._host, self._port, backlog=BACKLOG)
+        site = self._make_site(runner, self._host, self._port, None)
         await site.start()
         self._site = site
         if self._tls is not None:
-            tls_site = self._make_tls_site(runner, self._tls)
+            tls_site = self._make_site(runner, *self._tls)
             await tls_site.start()
             self._tls_site = tls_site

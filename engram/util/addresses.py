@@ -5,6 +5,12 @@ from ipaddress import ip_address
 
 PORT_MAX = 65535
 
+ANY_HOST = "::"
+"""Listens on all addresses, of IPv4 and of IPv6."""
+
+WILDCARD_HOSTS = frozenset({"0.0.0.0", ANY_HOST})  # noqa: S104 - compared with, not bound to
+"""Addresses that bind all interfaces; a peer cannot connect to them."""
+
 
 @dataclass(frozen=True, slots=True)
 class Address:
@@ -30,6 +36,11 @@ def parse_address(value: str, *, port_min: int = 0) -> Address:
     if not (port.isascii() and port.isdigit()) or not port_min <= int(port) <= PORT_MAX:
         raise ValueError(f"its port must be from {port_min} to {PORT_MAX}")
     return Address(host[1:-1] if bracketed else host, int(port))
+
+
+def choose_local_host(bind_host: str) -> str:
+    """Return where this machine reaches a listener on `bind_host`. Both wildcards include 127.0.0.1, and many containers lack ::1."""
+    return "127.0.0.1" if bind_host in WILDCARD_HOSTS else bind_host
 
 
 def is_loopback(host: str) -> bool:

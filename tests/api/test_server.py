@@ -9,6 +9,7 @@ from engram.api.server import HttpServer
 from tests.api.node import Node
 from tests.api.wire import read_response, request
 from tests.deadlines import DEADLINE_S
+from tests.ipv6 import NO_IPV6, has_ipv6_loopback
 
 
 def served(node: Node, host: str, *, stop_s: float = 1) -> HttpServer:
@@ -30,12 +31,27 @@ async def test_it_listens_on_names_and_on_addresses_of_both_families(node: Node,
         await server.stop()
 
 
+@pytest.mark.skipif(not has_ipv6_loopback(), reason=NO_IPV6)
+async def test_the_wildcard_of_ipv6_serves_both_families_on_one_port(node: Node) -> None:
+    server = served(node, "[::]")
+    await server.start()
+    urls = [f"http://127.0.0.1:{server.port}", f"http://[::1]:{server.port}"]
+    try:
+        async with ClientSession() as client:  # without a key, so each must count as this machine
+            statuses = [(await client.get(f"{url}/sessions")).status for url in urls]
+    finally:
+        await server.stop()
+
+    assert statuses == [200, 200]
+    assert server.local_url == urls[0]
+
+
 async def test_a_taken_port_is_an_error_of_the_start(node: Node) -> None:
     first = served(node, "127.0.0.1")
     await first.start()
     second = HttpServer(build_application(node.services()), host="127.0.0.1", port=first.port)
 
-    with pytest.raises(OSError, match="address already in use"):
+    with pytest.raises(OSError, match=r"(?i)address already in use"):
         await second.start()
 
     await second.stop()

@@ -5,6 +5,8 @@ from contextlib import suppress
 from typing import Final
 
 from engram.errors import AddressError
+from engram.util.addresses import ANY_HOST, WILDCARD_HOSTS, parse_address
+from engram.util.listeners import create_listeners
 
 TLS_HANDSHAKE_BYTE: Final = b"\x16"
 """What every TLS connection begins with; one without begins with the `PRI` of HTTP/2."""
@@ -13,7 +15,6 @@ FIRST_BYTE_TIMEOUT_S: Final = 10.0
 CHUNK_BYTES: Final = 64 * 1024
 
 LOOPBACK_HOST: Final = "127.0.0.1"
-WILDCARD_HOSTS: Final = frozenset({"0.0.0.0", "::"})  # noqa: S104 - compared with, not bound to
 
 
 class TlsMultiplexer:
@@ -22,7 +23,8 @@ class TlsMultiplexer:
     def __init__(self, *, plain_port: int, tls_port: int) -> None:
         self._plain_port = plain_port
         self._tls_port = tls_port
-        self._server: asyncio.Server | None = None
+        self._servers: list[asyncio.Server] = []
+        self._is_stopped = False
         self._connections: set[asyncio.Task[None]] = set()
 
     async def start(self, address: str) -> int:
@@ -31,24 +33,26 @@ class TlsMultiplexer:
         Raises:
             AddressError: That is not possible.
         """
-        host, _, port = address.rpartition(":")
-        bare_host = host.removeprefix("[").removesuffix("]")
+        bind = parse_address(address)
+        host = ANY_HOST if bind.host in WILDCARD_HOSTS else bind.host  # as gRPC does
         try:
-            self._server = await asyncio.start_server(
-                self._handle_connection, None if bare_host in WILDCARD_HOSTS else bare_host, int(port)
-            )
+            listeners = await asyncio.to_thread(create_listeners, host, bind.port)
         except OSError as error:
             raise AddressError(f"cannot listen at {address}: {error.strerror}") from error
-        return int(self._server.sockets[0].getsockname()[1])
+        port = int(listeners[0].getsockname()[1])
+        self._servers = [await asyncio.start_server(self._handle_connection, sock=each) for each in listeners]
+        return port
 
     async def stop(self) -> None:
         """Listen no more, and end all connections."""
-        if self._server is not None:
-            for listening in self._server.sockets:
+        servers, self._servers = self._servers, []
+        for server in servers:
+            for listening in server.sockets:
                 asyncio.get_running_loop().remove_reader(listening.fileno())
-            await asyncio.sleep(0)  # a connection that was just accepted would be lost with its server, and stay open
-            self._server.close()
-            self._server = None
+        await asyncio.sleep(0)  # a connection that was just accepted would be lost with its server, and stay open
+        for server in servers:
+            server.close()
+        self._is_stopped = True
         for connection in self._connections:
             connection.cancel()
         if self._connections:
@@ -60,7 +64,7 @@ class TlsMultiplexer:
         self._connections.add(task)
         try:
             with suppress(OSError, asyncio.CancelledError):  # one end is gone, or this node stops
-                if self._server is not None:
+                if not self._is_stopped:
                     await self._proxy_connection(reader, writer)
         finally:
             self._connections.discard(task)

@@ -19,7 +19,7 @@ from aiohttp.abc import AbstractStreamWriter
 from aiohttp.http import RawRequestMessage
 
 from engram.api.http.aiohttp_private import HttpProtocol, with_connection_close
-from engram.node.frontends.server import ListeningSite
+from engram.api.http.sites import ListeningSite
 from tests.api.wire import read_response, request
 from tests.cluster.waiting import wait_until
 from tests.deadlines import DEADLINE_S

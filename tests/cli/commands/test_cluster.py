@@ -301,7 +301,7 @@ async def test_other_server_is_reported_as_not_an_engram_node(nodes: Nodes, stat
 
 
 @pytest.mark.parametrize(
-    ("host", "expected_host"), [("127.0.0.1", "127.0.0.1"), ("0.0.0.0", "127.0.0.1"), ("[::]", "[::1]")]
+    ("host", "expected_host"), [("127.0.0.1", "127.0.0.1"), ("0.0.0.0", "127.0.0.1"), ("[::]", "127.0.0.1")]
 )
 def test_default_url_comes_from_the_settings(
     folder: DataFolder, run: Run, monkeypatch: pytest.MonkeyPatch, closed_port: int, host: str, expected_host: str
