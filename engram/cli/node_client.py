@@ -17,7 +17,7 @@ import aiohttp
 import msgspec
 from yarl import URL
 
-from engram.api.auth.authenticator import FOLDER_KEY_MESSAGE, KEY_HEADER, TENANT_HEADER
+from engram.api.auth.authenticator import FOLDER_KEY_MESSAGE, KEY_HEADER, TENANT_HEADER, TENANT_REQUIRED_MESSAGE
 from engram.api.http.common_schemas import Problem
 from engram.api.http.request_age import AGE_HEADER
 from engram.errors import ConfigError, EngramError, NoLeaderError
@@ -286,7 +286,12 @@ class NodeClient:
             text += "; --key-file takes that file, and --url that address"
         elif problem.code == "unauthenticated" and current_api_key() is None and not self._has_own_key:
             # The node's own text is about headers.
-            text = "this node requires a key: set ENGRAM_KEY, or name a file with --key-file"
+            text = (
+                "this node requires a key: set ENGRAM_KEY, or name a file with --key-file. ENGRAM_OPERATOR_KEY is sent "
+                "only to this machine, and to hosts that the settings name"
+            )
+        elif problem.detail == TENANT_REQUIRED_MESSAGE:
+            text = "there are several tenants: name one with --tenant, as in --tenant default; `engram tenant list` shows them"
         return RefusedError(f"{text} ({problem.code})", status, problem.code, problem.detail, problem.reason)
 
 

@@ -11,6 +11,7 @@ from typing import Any
 import pytest
 import yaml
 
+from engram.cli.own_nodes import is_own_node
 from engram.settings.catalog import ENGRAM_PREFIX, SETTINGS
 from engram.settings.config import Config
 
@@ -115,12 +116,24 @@ class TestCompose:
     @pytest.mark.parametrize(("path", "service", "others"), [(ONE, "engram", OF_A_CLUSTER), (CLUSTER, "node-1", set())])
     def test_every_setting_reaches_the_node(self, path: Path, service: str, others: set[str]) -> None:
         """Of the shell's variables, a container gets only those that are listed in its environment."""
-        setting_names = {setting.name for setting in SETTINGS if setting.used} - OF_THE_FILES - others
+        setting_names = (
+            {setting.name for setting in SETTINGS if setting.used} - OF_THE_FILES - others - {"ENGRAM_HOSTS"}
+        )
         overrides = {name: f"said of {name}" for name in setting_names}
 
         reached = environment(path, service, overrides)
 
         assert {name: reached.get(name) for name in setting_names} == overrides
+
+    @pytest.mark.parametrize(("path", "service"), [(ONE, "engram"), (CLUSTER, "node-1")])
+    @pytest.mark.parametrize("hosts", ["", "memory.example"])
+    def test_a_command_in_a_container_sends_the_operator_key_to_the_node(
+        self, path: Path, service: str, hosts: str
+    ) -> None:
+        config = Config.from_env(environment(path, service, {"ENGRAM_HOSTS": hosts}))
+
+        assert is_own_node(f"http://{service}:3000", config)
+        assert is_own_node("https://memory.example", config) == bool(hosts)
 
     @pytest.mark.parametrize(("path", "service"), [(ONE, "engram"), (CLUSTER, "node-1")])
     def test_credentials_of_buckets_and_the_hub_reach_the_node(self, path: Path, service: str) -> None:

@@ -21,8 +21,9 @@ Run `engram COMMAND` or `python -m engram COMMAND`. `engram COMMAND --help` prin
 * Only one process at a time can use a data folder. So a command that reads or changes one needs its node stopped. Each such
   command takes `--data-dir`, which overrides `ENGRAM_DATA_DIR` but not `RAFT_DB_PATH` or `LANCE_DB_PATH`. With `--url` it works on a
   running node instead; passing both options is an error.
-* The API key comes from the file that `--key-file` names, or from `ENGRAM_KEY`. Without either, and without `--url`, commands use
-  `ENGRAM_OPERATOR_KEY` for the node that the settings describe.
+* The API key comes from the file that `--key-file` names, or from `ENGRAM_KEY`. Without either, commands send
+  `ENGRAM_OPERATOR_KEY`, but only to this machine, to the node and the members in the settings, and to the names in `ENGRAM_HOSTS`.
+* An operator's key needs `--tenant` once there are several tenants.
 * An `https://` URL is checked against this machine's certificate authorities, or those in the file that `ENGRAM_CA_FILE` names.
 * `-` means standard input or output only where an argument says so.
 
