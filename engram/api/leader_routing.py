@@ -1,15 +1,18 @@
 """Routes requests that only the leader handles: redirects them, forwards them, or reports that there is no leader."""
 
+from http import HTTPStatus
 from typing import TYPE_CHECKING, Any
 from urllib.parse import quote, urlsplit
 
-from aiohttp import hdrs
+import msgspec
+from aiohttp import hdrs, web
 
 from engram.api.auth.hosts import split_authority
 from engram.api.auth.origin_guard import FORWARDED_HOST_HEADER
 from engram.api.file_forwarding import forward_file
 from engram.api.forwarding import FORWARDED_HEADER, forward_request
 from engram.api.handlers.files import put_file
+from engram.api.http.bodies import IS_STREAMED_KEY
 from engram.api.http.errors import RedirectError, RedirectLoopError
 from engram.api.http.responses import RelayedReply
 from engram.api.http.router import split_target
@@ -83,6 +86,11 @@ def to_origin_form(raw_target: str) -> str:
     return quote(target.encode("utf-8", "surrogateescape"), safe=_PRINTABLE)
 
 
+def can_repeat(request: web.BaseRequest) -> bool:
+    """Return whether this node may try a write again. One that was forwarded is repeated by the node that has its client."""
+    return FORWARDED_HEADER not in request.headers and IS_STREAMED_KEY not in request
+
+
 async def forward_to_leader(context: QueryContext[Any], route: Route, cluster: Cluster) -> RelayedReply:
     """Redirect the client to the leader, or forward its request if a redirect cannot work.
 
@@ -100,9 +108,18 @@ async def forward_to_leader(context: QueryContext[Any], route: Route, cluster: C
     target = to_origin_form(request.raw_path)
     try:
         if route.handler is put_file:
-            return await forward_file(context, cluster, target)
+            return _raise_if_not_led(await forward_file(context, cluster, target))
         if route.request_type is not None:
             return await forward_import(context, cluster, target)
-        return await forward_request(context, cluster, target)
+        return _raise_if_not_led(await forward_request(context, cluster, target))
     except NoLeaderError as cause:
         raise RedirectLoopError(f"{error}. The request was not forwarded: {cause}") from None
+
+
+def _raise_if_not_led(reply: RelayedReply) -> RelayedReply:
+    """Return the answer to a forwarded request, unless its node no longer leads, and so has written nothing."""
+    if reply.status == HTTPStatus.SERVICE_UNAVAILABLE:
+        problem = msgspec.json.decode(reply.body)
+        if problem["code"] == NoLeaderError.code:
+            raise NoLeaderError(problem["detail"])
+    return reply

@@ -10,9 +10,9 @@ import tarfile
 import zipfile
 import zlib
 from collections.abc import Iterator, Sequence
+from contextlib import ExitStack
 from datetime import UTC, datetime
 from pathlib import Path, PurePath
-from tempfile import TemporaryFile
 from typing import IO, Final, NamedTuple, cast
 
 from engram.cli.files import (
@@ -23,6 +23,7 @@ from engram.cli.files import (
     read_decompressed,
     standard_input,
 )
+from engram.disk.temporary_files import append_to_temporary_file, create_temporary_file
 from engram.errors import ConfigError, CorruptionError
 from engram.util.clock import SystemClock
 
@@ -91,6 +92,7 @@ def iter_input_files(names: Sequence[str], byte_limit: ByteLimit) -> Iterator[In
     Raises:
         ConfigError: One cannot be read.
         CorruptionError: An archive is damaged, or over a limit.
+        StorageError: The temporary folder has no room for a nested archive.
     """
     for name in names:
         path = Path(name)
@@ -200,13 +202,13 @@ def _walk_zip(location: _FileLocation, stream: io.BufferedReader, byte_limit: By
     is_file = isinstance(stream.raw, io.FileIO)
     if is_file and not stream.seekable():
         raise ConfigError(f"{location.name} is a ZIP archive, which is read from its end: name the file")
-    with TemporaryFile() as copy:
+    with ExitStack() as stack:
         source: IO[bytes] = stream
         if not is_file:
-            source = copy
+            source = stack.enter_context(create_temporary_file())
             while data := read_decompressed(stream, location.name, CHUNK_BYTES):
                 byte_limit.consume(len(data), location.name)
-                copy.write(data)
+                append_to_temporary_file(source, data)
         try:
             with zipfile.ZipFile(source) as archive:
                 yield from _walk_zip_members(location, archive, byte_limit)

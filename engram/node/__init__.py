@@ -8,6 +8,7 @@
 * `feeds_main` and `long_text_process` are the entry points of two more child processes.
 * `address_file`, `folder_key` and `settings_file` publish the node's address, key and settings to programs on the same machine.
 * `lost_entries` refuses a log that lacks entries, and `lost_log_recovery` lets a member without any log be replaced.
+* `damaged_read_models` has a start rebuild those that cannot be trusted.
 * `event_loop` monitors the event loop, and `catch_up` whether a member keeps up with its leader.
 
 A part that fails stops the whole node, and every part resumes from stored state after a restart.

@@ -11,7 +11,7 @@ from typing import NamedTuple
 
 from engram.disk import files as disk
 from engram.disk.database import get_wal_path
-from engram.errors import LostEntriesError
+from engram.errors import CorruptionError, LostEntriesError
 from engram.log.disk.completeness import LogEnd
 from engram.log.disk.flush_marker import get_marker_path
 from engram.log.disk.sqlite import SqliteLog
@@ -69,18 +69,25 @@ async def find_loss_in_read_models(
     return None
 
 
+def explain_damage(config: Config, error: CorruptionError) -> str:
+    """Return what is damaged in a log, and the way on."""
+    return f"{error}. {_suggest_remedy(config)}"
+
+
+def _suggest_remedy(config: Config) -> str:
+    if config.node_id is None:
+        return "Put back all files of one moment, or use `engram restore` with a backup and another folder."
+    return "If the other members run, move this data folder away and start with an empty one: the leader replaces it."
+
+
 def explain_loss(config: Config, loss: Loss) -> str:
     """Return the cause of a loss, and the ways on."""
-    remedy = "Put back all files of one moment, or restore a backup into another folder."
-    condition = "To go on without those writes"
-    if config.node_id is not None:
-        remedy = (
-            "If the other members run, move this data folder away and start with an empty one: the leader replaces it."
-        )
-        condition = "Only if no member has those writes any more"
+    condition = (
+        "To go on without those writes" if config.node_id is None else "Only if no member has those writes any more"
+    )
     return (
         f"{loss.cause}. So acknowledged writes may be missing, deletions too, and {config.projections_path.name} may be the only "
-        f"copy of them. {remedy} {condition}, keep a copy of the folder, and set {catalog.ACCEPT_LOSS.name}={loss.name}"
+        f"copy of them. {_suggest_remedy(config)} {condition}, keep a copy of the folder, and set {catalog.ACCEPT_LOSS.name}={loss.name}"
     )
 
 

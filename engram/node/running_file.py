@@ -1,4 +1,4 @@
-"""The file by which a start learns that the last run was killed, or lost its power."""
+"""The file by which a start learns that the last run was killed or lost its power, and whether its folder was copied meanwhile."""
 
 import logging
 from collections.abc import Iterator
@@ -19,13 +19,24 @@ def was_killed(folder: Path) -> bool:
     return (folder / FILE_NAME).exists()
 
 
+def was_copied(folder: Path, log_path: Path) -> bool:
+    """Return whether this is a copy of a folder whose node had not stopped. Its files may be of different moments."""
+    recorded = (folder / FILE_NAME).read_bytes() if was_killed(folder) else b""
+    return recorded not in {b"", _identify_file(log_path).encode()}
+
+
 @contextmanager
-def mark_running(folder: Path) -> Iterator[None]:
+def mark_running(folder: Path, log_path: Path) -> Iterator[None]:
     """Warn if the last run has left its mark, and keep this one's for the time of the block. The folder must be locked."""
     if was_killed(folder):
         _log.warning(
             "the last run of this node did not end cleanly: it was killed, perhaps for lack of memory, or the machine "
             "stopped; acknowledged writes are safe"
         )
-    with publish_file(folder / FILE_NAME, ""):
+    with publish_file(folder / FILE_NAME, _identify_file(log_path)):
         yield
+
+
+def _identify_file(path: Path) -> str:
+    """Return what a file keeps in a crash and in a snapshot of its disk, but not in a copy."""
+    return str(path.stat().st_ino)

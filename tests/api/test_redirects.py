@@ -6,12 +6,13 @@ from io import BytesIO
 from itertools import count
 from pathlib import Path
 
+import msgspec
 import pytest
 from aiohttp import ClientSession
 
 from engram.api.app import build_application
 from engram.api.auth.authenticator import Authenticator
-from engram.api.forwarding import ForwardedRequestHandler, build_advertised_urls
+from engram.api.forwarding import ForwardedRequest, ForwardedRequestHandler, ForwardedResponse, build_advertised_urls
 from engram.api.leader_routing import redirect_to_leader
 from engram.api.route import Route
 from engram.api.routes import ROUTES
@@ -531,6 +532,37 @@ async def test_losing_and_regaining_leadership_causes_no_redirect_loop(
     response = await http.post("/sessions/s1/messages", json=MESSAGE, allow_redirects=False)
 
     assert (response.status, (await response.json())["code"]) == (503, "no_leader")
+
+
+async def test_a_write_waits_for_the_next_leader_which_may_be_this_node(
+    cluster: FakeCluster, http: ClientSession
+) -> None:
+    cluster.leader_id, cluster.next_leader_ids = 0, [1]
+
+    response = await http.post("/sessions/s1/messages", json=MESSAGE, allow_redirects=False)
+
+    assert response.status == 204
+    assert len((await (await http.get("/sessions/s1/messages")).json())["messages"]) == 1
+
+
+async def test_a_write_that_a_former_leader_refuses_goes_to_the_next_with_its_body(
+    follower: FakeCluster, http: ClientSession
+) -> None:
+    follower.http = dict.fromkeys(follower.http, "engram:3000")
+    follower.next_leader_ids, bodies = [3], []
+
+    async def answer(data: bytes) -> bytes:
+        bodies.append(msgspec.json.decode(msgspec.msgpack.decode(data, type=ForwardedRequest).body))
+        refusal = ForwardedResponse(
+            503, "Service Unavailable", body=b'{"code":"no_leader","detail":"it has handed over"}'
+        )
+        return msgspec.msgpack.encode(ForwardedResponse(204, "No Content") if follower.leader_id == 3 else refusal)
+
+    follower.leader = answer
+
+    response = await http.post("/sessions/s1/messages", json=MESSAGE)
+
+    assert (response.status, bodies) == (204, [MESSAGE] * 3)
 
 
 async def test_a_read_that_needs_a_leader_is_not_sent_to_it(follower: FakeCluster, http: ClientSession) -> None:

@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from engram.cli.dispatch import main
-from engram.errors import LostEntriesError
+from engram.errors import CorruptionError, LostEntriesError
 from engram.events import encode
 from engram.log.consensus.types import Entry, HardState
 from engram.log.disk.completeness import refuse_loss
@@ -103,6 +103,16 @@ def test_a_refused_start_has_the_exit_code_that_systemd_does_not_restart(killed:
     delete(killed, ["raft/engram.db-wal"])
 
     assert main(["serve", "--data-dir", str(killed)]) == 2
+
+
+@pytest.mark.parametrize(("settings", "remedy"), [({}, "`engram restore`"), (MEMBER, "move this data folder away")])
+async def test_a_damaged_log_names_the_way_on(tmp_path: Path, settings: dict[str, str], remedy: str) -> None:
+    folder = DataFolder(tmp_path)
+    await folder.write(conversation())
+    folder.alter(folder.log_path, b"says number 1", b"says number 7")
+
+    with pytest.raises(CorruptionError, match=f"log entry 3: fails its checksum.*{remedy}"):
+        await count_messages(tmp_path, **settings)
 
 
 async def test_a_member_is_told_to_keep_its_folder(killed: Path) -> None:

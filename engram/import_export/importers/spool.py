@@ -2,10 +2,9 @@
 
 import marshal
 import os
-from tempfile import TemporaryFile
 from typing import Any, Final, Self
 
-from engram.errors import StorageError
+from engram.disk.temporary_files import append_to_temporary_file, create_temporary_file
 
 _LENGTH_BYTES: Final = 4
 
@@ -14,7 +13,7 @@ class RecordSpool:
     """Stores values of JSON, and tuples of them. `marshal` keeps unpaired surrogates and deep nesting as they are."""
 
     def __init__(self) -> None:
-        self._file = TemporaryFile()  # noqa: SIM115 - closed on exit
+        self._file = create_temporary_file()
 
     def __enter__(self) -> Self:
         return self
@@ -29,13 +28,8 @@ class RecordSpool:
             StorageError: The disk failed, or is full.
         """
         data = marshal.dumps(value)
-        try:
-            offset = self._file.seek(0, os.SEEK_END)
-            self._file.write(len(data).to_bytes(_LENGTH_BYTES) + data)
-        except OSError as error:
-            raise StorageError(
-                f"a temporary file: {error.strerror}; set TMPDIR to a folder with more free space"
-            ) from error
+        offset = self._file.seek(0, os.SEEK_END)
+        append_to_temporary_file(self._file, len(data).to_bytes(_LENGTH_BYTES) + data)
         return offset
 
     def get(self, offset: int) -> Any:

@@ -15,9 +15,10 @@ from aiohttp import hdrs, web
 from multidict import CIMultiDict
 
 from engram.api.auth.login import CLIENT_ADDRESS_HEADER
-from engram.api.http.bodies import send_100_continue
+from engram.api.http.bodies import BODY_KEY, send_100_continue
 from engram.api.http.connection_limits import HALF_CLOSED_KEY
 from engram.api.http.open_streams import ENDLESS_STREAM_KEY, POLL_INTERVAL_S
+from engram.api.http.request_age import AGE_HEADER
 from engram.errors import OverloadedError, unwrap_exception_group
 from engram.node.frontends.fd_passing import send_fd
 
@@ -30,8 +31,8 @@ CONTINUE: Final = 100
 BODYLESS_STATUSES: Final = frozenset({204, 304})
 
 _CLIENT: Final = CLIENT_ADDRESS_HEADER.lower().encode()
-_DROPPED_HEADERS: Final = frozenset({b"connection", b"keep-alive", b"upgrade", _CLIENT})
-"""Headers about the client's own connection, and the one that only a frontend may set."""
+_DROPPED_HEADERS: Final = frozenset({b"connection", b"keep-alive", b"upgrade"})
+"""Headers about the client's own connection."""
 
 
 class _ResponseHead(NamedTuple):
@@ -46,8 +47,12 @@ class ReverseProxy:
     def __init__(self, fd_socket: socket.socket) -> None:
         self._fd_socket = fd_socket
 
-    async def __call__(self, request: web.BaseRequest, *, close_connection: bool = False) -> web.StreamResponse:
+    async def __call__(
+        self, request: web.BaseRequest, *, close_connection: bool = False, age_ms: int | None = None
+    ) -> web.StreamResponse:
         """Answer `request` with what the main process answers; `close_connection` ends the connection after it.
+
+        `age_ms` is how long ago the work of a request began that this process has tried itself.
 
         Raises:
             OverloadedError: The main process takes no more connections now.
@@ -59,7 +64,10 @@ class ReverseProxy:
         watcher = _DisconnectWatcher(request, writer)
         try:
             async with asyncio.TaskGroup() as tasks:
-                response = await _forward_request(request, reader, writer, tasks, close_connection=close_connection)
+                head = _format_request_head(request, age_ms)
+                response = await _forward_request(
+                    request, head, reader, writer, tasks, close_connection=close_connection
+                )
         except BaseExceptionGroup as errors:
             raise unwrap_exception_group(errors) from None
         finally:
@@ -118,6 +126,7 @@ class _DisconnectWatcher:
 
 async def _forward_request(
     request: web.BaseRequest,
+    request_head: bytes,
     reader: StreamReader,
     writer: StreamWriter,
     tasks: asyncio.TaskGroup,
@@ -130,8 +139,8 @@ async def _forward_request(
     """
     uploading = None
     try:
-        _write(writer, _format_request_head(request))
-        if hdrs.EXPECT not in request.headers:
+        _write(writer, request_head)
+        if hdrs.EXPECT not in request.headers or BODY_KEY in request:
             uploading = tasks.create_task(_forward_request_body(request, writer))
         head = await _read_response_head(reader)
         while head.status == CONTINUE:
@@ -154,18 +163,24 @@ def _write(writer: StreamWriter, data: bytes) -> None:
         raise ConnectionError(str(error)) from None
 
 
-def _format_request_head(request: web.BaseRequest) -> bytes:
+def _format_request_head(request: web.BaseRequest, age_ms: int | None) -> bytes:
     """Return the head as the client sent it, without headers about its own connection, and with the client's address."""
+    added = {_CLIENT: (request.remote or "").encode()}
+    if age_ms is not None:
+        added[AGE_HEADER.lower().encode()] = b"%d" % age_ms
+    dropped = {*_DROPPED_HEADERS, *added, *([b"expect"] if BODY_KEY in request else [])}
+    headers = [*((name, value) for name, value in request.raw_headers if name.lower() not in dropped), *added.items()]
     target = request.raw_path.encode("utf-8", "surrogateescape")
-    lines = [b"%s %s HTTP/1.1" % (request.method.encode(), target)]
-    lines += [b"%s: %s" % (name, value) for name, value in request.raw_headers if name.lower() not in _DROPPED_HEADERS]
-    return b"\r\n".join([*lines, b"%s: %s" % (_CLIENT, (request.remote or "").encode()), b"", b""])
+    request_line = b"%s %s HTTP/1.1" % (request.method.encode(), target)
+    return b"\r\n".join([request_line, *(b"%s: %s" % header for header in headers), b"", b""])
 
 
 async def _forward_request_body(request: web.BaseRequest, writer: StreamWriter) -> None:
     content, is_chunked = request.content, hdrs.TRANSFER_ENCODING in request.headers
     try:
-        while part := await content.readany():
+        read_part = request.get(BODY_KEY, b"")
+        while part := read_part or await content.readany():
+            read_part = b""
             _write(writer, b"%x\r\n%s\r\n" % (len(part), part) if is_chunked else part)
             await writer.drain()
         if is_chunked:
