@@ -20,6 +20,7 @@ from engram.events import (
     MessageEmbedded,
     MessagesSummarized,
     Role,
+    VisibilityChanged,
 )
 from engram.import_export.export_format import ExportReader
 from engram.import_export.import_online import ImportCounts, ImportLine
@@ -215,6 +216,7 @@ def test_exports_in_their_order_are_the_last_one_and_the_older_one_again_changes
     asyncio.run(check())
 
 
+@example(in_time([([appended("m1")], 1), ([VisibilityChanged(session_id="s1", at_ms=0, visibility="private")], 1)]))
 @given(histories(pause_ms_min=1))
 def test_sessions_that_were_deleted_by_mistake_can_be_had_back(history: list[list[Event]]) -> None:
     async def check() -> None:

@@ -81,8 +81,9 @@ class _VisibilityChangedRules(EventRules[VisibilityChanged]):
         """Only a later change outdates this one. Other writes to the session do not, and may precede it in the log with a later time."""
         if session is None or event.at_ms > deleted_at_ms:
             return Outcome.ACCEPTED
-        is_current = session.visibility == event.visibility or deleted_at_ms > event.at_ms
-        return Outcome.DUPLICATE if is_current else Outcome.ACCEPTED
+        # The time of the last change outlives a deletion, so it does not show that the session here has had this one.
+        is_applied = session.visibility == event.visibility and session.updated_at_ms >= event.at_ms
+        return Outcome.DUPLICATE if is_applied or deleted_at_ms > event.at_ms else Outcome.ACCEPTED
 
     def fold(self, batch: BatchState, event: VisibilityChanged) -> Verdict:
         """Share a session, or make it private; it is created if it is unknown."""
