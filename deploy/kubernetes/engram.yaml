@@ -185,9 +185,20 @@ spec:
         fsGroup: 10001
         fsGroupChangePolicy: OnRootMismatch
         seccompProfile: {type: RuntimeDefault}
+      # Not a second constraint below: the scheduler ignores all of them on machines that have no zone.
+      affinity:
+        podAntiAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+            - weight: 100
+              podAffinityTerm:
+                topologyKey: kubernetes.io/hostname
+                labelSelector:
+                  matchLabels:
+                    app.kubernetes.io/name: engram
+                    app.kubernetes.io/instance: engram
       topologySpreadConstraints:
         - maxSkew: 1
-          topologyKey: kubernetes.io/hostname
+          topologyKey: topology.kubernetes.io/zone
           whenUnsatisfiable: ScheduleAnyway
           labelSelector:
             matchLabels:
@@ -202,11 +213,12 @@ spec:
           env:
             - name: POD_NAME
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
-            - {name: ENGRAM_BIND_ADDR, value: "0.0.0.0:3000"}
+            # IPv4 and IPv6, or the one that the pod has.
+            - {name: ENGRAM_BIND_ADDR, value: "[::]:3000"}
             # One address for all: a follower then passes writes on to the leader, so that clients outside get through, too.
             - {name: ENGRAM_ADVERTISE_ADDR, value: "engram.engram.svc.cluster.local:3000"}
             - {name: ENGRAM_HOSTS, value: "engram.engram,engram.engram.svc"}
-            - {name: RAFT_ADDR, value: "0.0.0.0:9001"}
+            - {name: RAFT_ADDR, value: "[::]:9001"}
             - {name: RAFT_ADVERTISE_ADDR, value: "$(POD_NAME).engram-nodes.engram.svc.cluster.local:9001"}
             - {name: CLUSTER_PEERS, value: "1:engram-0.engram-nodes.engram.svc.cluster.local:9001,2:engram-1.engram-nodes.engram.svc.cluster.local:9001,3:engram-2.engram-nodes.engram.svc.cluster.local:9001"}
             - {name: ENGRAM_DATA_DIR, value: /data/engram}
@@ -241,7 +253,7 @@ spec:
               memory: 2Gi
             requests:
               cpu: "1"
-              memory: 1Gi
+              memory: 1600Mi
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
@@ -303,6 +315,7 @@ metadata:
     app.kubernetes.io/managed-by: kubectl
     app.kubernetes.io/component: clients
 spec:
+  ipFamilyPolicy: PreferDualStack
   selector:
     app.kubernetes.io/name: engram
     app.kubernetes.io/instance: engram
@@ -322,6 +335,7 @@ metadata:
     app.kubernetes.io/managed-by: kubectl
 spec:
   clusterIP: None
+  ipFamilyPolicy: PreferDualStack
   publishNotReadyAddresses: true
   selector:
     app.kubernetes.io/name: engram

@@ -111,7 +111,7 @@ class Container:
                     yield variable["name"], self._name
 
     def _localize(self, text: str) -> str:
-        text = text.replace("$(POD_NAME)", self._name).replace("0.0.0.0:", f"{self._name}:")
+        text = text.replace("$(POD_NAME)", self._name).replace("[::]:", f"{self._name}:")
         for name, address in self._names.items():
             host, _, port = name.partition(":")
             text = re.sub(rf"\b{host}(?:\.[a-z0-9.-]+)?:{port}\b", address, text)

@@ -11,7 +11,10 @@ import pytest
 import yaml
 
 from engram import __version__
+from engram.node.memory_plan import Machine, plan_memory
+from engram.settings.config import MEBIBYTE, Config
 from engram.tls.nodes import CA_FILE, CERTIFICATE_FILE, KEY_FILE
+from engram.util.cgroup import MemoryLimit
 from engram_client import AsyncEngram
 from tests.deployment.kubernetes import MANIFESTS, Cluster, Objects, index_objects, read_manifests
 
@@ -19,7 +22,7 @@ helm = pytest.importorskip("helm_python", reason="NOT CHECKED: the Helm chart; `
 
 import kubernetes_validate  # noqa: E402
 
-from tools.manifests import CHART, render_manifests  # noqa: E402
+from tools.manifests import CHART, SECRETS, render_manifests  # noqa: E402
 
 VERSIONS = ("1.25", "1.33")
 
@@ -27,7 +30,17 @@ UPLOAD: Mapping[str, Any] = {
     "backup": {"upload": {"path": "backups/cell-a", "secret": "s3", "endpoint": "http://s3:8333"}}
 }
 
+ACCOUNT: Mapping[str, Any] = {"serviceAccount": {"annotations": {"example.com/role": "engram"}}}
+
+[POD_EXAMPLE] = [
+    yaml.safe_load(block)
+    for block in re.findall(r"^```yaml\n(.*?)^```", (CHART / "README.md").read_text(), re.DOTALL | re.MULTILINE)
+    if "podTemplate" in block
+]
+
 FULL: Mapping[str, Any] = {
+    **ACCOUNT,
+    "podTemplate": POD_EXAMPLE["podTemplate"],
     "replicas": 5,
     "hosts": ["memory.example.com"],
     "settings": {"EMBEDDER": "openai", "ENGRAM_HISTORY_DAYS": 90, "SNAPSHOT_LOG_THRESHOLD": 1_000_000},
@@ -81,15 +94,21 @@ async def test_a_new_release_requires_keys_and_certificates_and_backs_up(tmp_pat
     assert deletions.name == f"{backup.name}.deletions"
 
 
+READY: Mapping[str, Any] = {"status": {"conditions": [{"type": "Ready", "status": "True"}]}}
+
+
 def upgrade(running: Objects, values: Mapping[str, Any], folder: Path) -> Objects:
-    """Render an upgrade. Offline, `lookup` finds nothing, so a copy of the chart looks into `global` instead."""
+    """Render an upgrade. Offline, `lookup` finds nothing, so a copy of the chart looks into `global` instead.
+
+    Pods that `running` does not list are ready.
+    """
     shutil.copytree(CHART, folder, dirs_exist_ok=True)
     for path in (folder / "templates").iterdir():
         path.write_text(
             re.sub(r'lookup "\S+" (\S+) \S+ (.+) (-?}})', r"dig \1 \2 dict $.Values.global \3", path.read_text())
         )
     nodes = running["StatefulSet", "engram"]["spec"]
-    found = {"Pod": {f"engram-{number}": nodes["template"] for number in range(nodes["replicas"])}}
+    found = {"Pod": {f"engram-{number}": nodes["template"] | READY for number in range(nodes["replicas"])}}
     for (kind, name), one in running.items():
         found.setdefault(kind, {})[name] = one
     return index_objects(render_chart({**values, "global": found}, folder=folder, is_upgrade=True))
@@ -141,6 +160,33 @@ def test_an_open_release_closes_step_by_step_and_keeps_its_secrets(tmp_path: Pat
     assert list_secrets(steps[-1]) == list_secrets(steps[1])
 
 
+UNREADY_PODS = {
+    "fails its probe": {
+        "status": {"conditions": [{"type": "PodScheduled", "status": "True"}, {"type": "Ready", "status": "False"}]}
+    },
+    "is new": {"status": {"phase": "Pending"}},
+    "is stopping": {**READY, "metadata": {"deletionTimestamp": "2027-01-05T03:17:00Z"}},
+    "is gone": {},
+}
+
+
+@pytest.mark.parametrize("state", UNREADY_PODS)
+def test_an_upgrade_is_refused_while_a_member_is_not_ready_unless_a_value_allows_it(state: str, tmp_path: Path) -> None:
+    running = {**index_objects(render_chart(SECRETS)), ("Pod", "engram-0"): UNREADY_PODS[state]}
+
+    with pytest.raises(helm.HelmError, match=r"Not ready: engram-0\. .* --set upgradeWhileNotReady=true"):
+        upgrade(running, SECRETS, tmp_path)
+    assert upgrade(running, {**SECRETS, "upgradeWhileNotReady": True}, tmp_path)
+
+
+def test_pods_that_an_upgrade_adds_or_takes_away_need_not_be_ready(tmp_path: Path) -> None:
+    grown = upgrade(index_objects(render_chart(SECRETS)), {**SECRETS, "replicas": 5}, tmp_path)
+
+    shrunk = upgrade({**grown, ("Pod", "engram-4"): UNREADY_PODS["fails its probe"]}, SECRETS, tmp_path)
+
+    assert shrunk["StatefulSet", "engram"]["spec"]["replicas"] == 3
+
+
 def test_no_two_releases_share_a_secret() -> None:
     one, other = (
         {text for data in list_secrets(index_objects(render_chart({}))) for text in data.values()} for _ in range(2)
@@ -158,7 +204,7 @@ def test_rendered_chart_matches_kubernetes_schemas(values: Mapping[str, Any], ve
     for one in objects:
         if not one["apiVersion"].startswith("monitoring."):  # of the Prometheus Operator
             kubernetes_validate.validate(one, version, strict=True)
-    assert len(objects) == (12 if values is FULL else 10)
+    assert len(objects) == (13 if values is FULL else 10)
 
 
 def test_chart_values_reach_the_nodes() -> None:
@@ -209,6 +255,92 @@ def test_every_pod_passes_a_quota_and_runs_where_the_nodes_may() -> None:
         for container in [*pod.get("initContainers", ()), *pod["containers"]]:
             assert container["resources"]["requests"].keys() == {"cpu", "memory"}
             assert "memory" in container["resources"]["limits"]
+
+
+@pytest.mark.parametrize("core_count", [1, 64])
+def test_a_node_requests_the_memory_that_it_plans(core_count: int) -> None:
+    resources = container_of("StatefulSet", SECRETS)["resources"]
+    limit = MemoryLimit(int(resources["limits"]["memory"].removesuffix("Gi")) * 1024 * MEBIBYTE, Path())
+
+    plan = plan_memory(Config.from_env({}), Machine(core_count, 8 * limit.size_bytes, limit))
+
+    assert sum(plan.shares.values()) <= int(resources["requests"]["memory"].removesuffix("Mi")) * MEBIBYTE
+
+
+def test_every_port_and_service_has_both_families() -> None:
+    objects = index_objects(render_chart({**SECRETS, "tls": {"secret": "web"}}))
+    addresses = [read_setting(objects, name) for name in ("ENGRAM_BIND_ADDR", "ENGRAM_TLS_ADDR", "RAFT_ADDR")]
+    policies = [one["spec"]["ipFamilyPolicy"] for (kind, _), one in objects.items() if kind == "Service"]
+
+    assert addresses == ["[::]:3000", "[::]:3443", "[::]:9001"]
+    assert policies == ["PreferDualStack", "PreferDualStack"]
+
+
+def test_the_pod_template_adds_to_a_pod_and_takes_nothing_away() -> None:
+    def render_pod(values: Mapping[str, Any]) -> Any:
+        return index_objects(render_chart({**SECRETS, **values}))["StatefulSet", "engram"]["spec"]["template"]
+
+    added = POD_EXAMPLE["podTemplate"]
+    expected = render_pod({})
+    expected["metadata"]["annotations"] |= added["metadata"]["annotations"]
+    expected["spec"]["affinity"]["podAntiAffinity"] |= added["spec"]["affinity"]["podAntiAffinity"]
+    expected["spec"]["volumes"] += added["spec"]["volumes"]
+    expected["spec"]["containers"][0]["volumeMounts"] += added["spec"]["containers"][0]["volumeMounts"]
+
+    assert render_pod({"podTemplate": added}) == expected
+
+
+def test_the_pod_template_changes_items_by_their_ids_and_removes_with_null() -> None:
+    node = {"name": "engram", "envFrom": [{"configMapRef": {"name": "more"}}], "lifecycle": None}
+    spec = {
+        "containers": [{"name": "proxy", "image": "proxy"}, node],
+        "topologySpreadConstraints": [{"topologyKey": "topology.kubernetes.io/zone", "maxSkew": 2}],
+    }
+
+    pod = list_pods({**SECRETS, "podTemplate": {"spec": spec}})["StatefulSet"]
+
+    merged, proxy = pod["containers"]
+    [spread] = pod["topologySpreadConstraints"]
+    assert proxy == {"name": "proxy", "image": "proxy"}
+    assert merged["envFrom"] == [{"secretRef": {"name": "engram-operator"}}, *node["envFrom"]]
+    assert "lifecycle" not in merged
+    assert (spread["maxSkew"], spread["whenUnsatisfiable"]) == (2, "ScheduleAnyway")
+
+
+@pytest.mark.parametrize(
+    ("values", "name", "made"),
+    [(ACCOUNT, "engram", ["engram"]), ({"serviceAccount": {"name": "own"}}, "own", [])],
+    ids=["made", "existing"],
+)
+def test_with_a_service_account_no_pod_has_keys_of_a_bucket(values: Any, name: str, made: list[str]) -> None:
+    """Only rendered: without keys, rclone would ask a cloud's metadata service."""
+    values = {**SECRETS, **values, "backup": {"upload": {"path": "backups/cell-a"}}}
+
+    pods = list_pods(values)
+
+    [upload] = pods["CronJob"]["containers"]
+    assert [pods[kind]["serviceAccountName"] for kind in ("StatefulSet", "CronJob")] == [name, name]
+    assert [one["metadata"]["name"] for one in render_chart(values) if one["kind"] == "ServiceAccount"] == made
+    assert {"name": "RCLONE_S3_ENV_AUTH", "value": "true"} in upload["env"]
+    assert not any("valueFrom" in variable for variable in upload["env"])
+
+
+def test_pods_keep_the_default_account_unless_another_is_set() -> None:
+    assert not any("serviceAccountName" in pod for pod in list_pods(SECRETS).values())
+
+
+def test_the_chart_works_as_a_dependency(tmp_path: Path) -> None:
+    shutil.copytree(CHART, tmp_path / "charts" / "engram")
+    dependency = {"name": "engram", "version": __version__, "condition": "engram.enabled"}
+    parent = {"apiVersion": "v2", "name": "shop", "version": "1.0.0", "dependencies": [dependency]}
+    (tmp_path / "Chart.yaml").write_text(yaml.safe_dump(parent))
+    values = {"engram": {"enabled": True, "replicas": 1}}
+
+    objects = index_objects(render_chart(values, "shop", tmp_path))
+
+    assert objects["StatefulSet", "shop-engram"]["spec"]["replicas"] == 1
+    with pytest.raises(helm.HelmError, match=r"--set engram\.settings\.ENGRAM_AUTH=auto"):
+        list(render_chart(values, "shop", tmp_path, is_upgrade=True))
 
 
 def test_an_installation_that_waits_needs_no_hook_and_no_unused_volume() -> None:
@@ -300,6 +432,11 @@ def test_the_upload_follows_the_backup_and_gets_only_the_credentials_of_the_stor
         ({"settings": {"NODE_ID": "7"}}, "NODE_ID"),
         ({"settings": {"RAFT_TLS": "off"}}, "RAFT_TLS"),
         ({"replica": 3}, "replica"),
+        ({"podTemplate": {"affinity": {}}}, "affinity"),
+        (
+            {"podTemplate": {"spec": {"containers": [{"image": "proxy"}]}}},
+            "containers in podTemplate needs the field name",
+        ),
         ({"backup": {"keepDays": 0}}, "keepDays"),
         ({"backup": {"upload": {"path": "backups/a"}}}, "backup.upload.secret"),
         ({"backup": {"upload": {"path": "s3://backups", "secret": "s3"}}}, "path"),

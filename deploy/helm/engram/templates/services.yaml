@@ -7,6 +7,7 @@ metadata:
     {{- include "engram.labels" . | nindent 4 }}
     app.kubernetes.io/component: clients
 spec:
+  ipFamilyPolicy: PreferDualStack
   selector: {{- include "engram.selector" . | nindent 4 }}
   ports:
     - {name: http, port: 3000, targetPort: http}
@@ -22,6 +23,7 @@ metadata:
   labels: {{- include "engram.labels" . | nindent 4 }}
 spec:
   clusterIP: None
+  ipFamilyPolicy: PreferDualStack
   publishNotReadyAddresses: true
   selector: {{- include "engram.selector" . | nindent 4 }}
   ports:
