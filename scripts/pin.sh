@@ -21,6 +21,7 @@ pin runtime pyproject.toml
 pin build --group build --constraints requirements/runtime.txt
 pin dev pyproject.toml client/pyproject.toml --extra otel --extra mcp --group dev \
   --constraints requirements/runtime.txt --constraints requirements/build.txt
+pin image pyproject.toml --extra otel --constraints requirements/dev.txt
 
 # These are installed beside the main environment, and share its versions.
 for group in audit bench browser cells charts docs typescript; do

@@ -40,6 +40,14 @@ def test_pins_are_installed_by_their_hashes_alone(name: str) -> None:
     assert [line for line in installing if "--require-hashes -r" not in line] == []
 
 
+def test_the_image_has_what_make_serve_installs_and_opentelemetry() -> None:
+    image = read_versions("image")
+
+    assert "-r /tmp/image.txt" in (PROJECT / "Dockerfile").read_text()
+    assert read_versions("runtime").items() <= image.items() <= read_versions("dev").items()
+    assert {"opentelemetry-sdk", "opentelemetry-exporter-otlp-proto-http"} <= image.keys()
+
+
 @pytest.mark.parametrize("folder", [PROJECT, PROJECT / "client"], ids=["server", "client"])
 def test_make_serve_installs_every_dependency_within_its_bounds(folder: Path) -> None:
     dependencies = map(Requirement, tomllib.loads((folder / "pyproject.toml").read_text())["project"]["dependencies"])
