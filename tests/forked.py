@@ -7,6 +7,7 @@ seed start their own interpreters.
     python -m tests.forked FD       the process that forks; `ForkServer` starts it
 """
 
+import ctypes
 import os
 import select
 import signal
@@ -24,9 +25,11 @@ from typing import Final
 import msgspec
 
 from engram.settings.catalog import SETTINGS
+from tests.shifted_clock import ShiftedClock, follow_shift
 
 PROJECT: Final = Path(__file__).parents[1]
 MESSAGE_BYTES_MAX: Final = 65_536
+PIDFD_OPEN_SYSCALL: Final = 434
 
 BASE: Final = frozenset({"PATH", "HOME", "LANG", "LD_LIBRARY_PATH"})
 """Environment variables that a server gets besides its settings. Any other could affect Python or a library at import time."""
@@ -48,6 +51,8 @@ class StartRequest(msgspec.Struct, tag=True):
     folder: str
     environ: dict[str, str]
     log: str
+    clock: str | None
+    """The path of a `ShiftedClock`; None: the server has the machine's clock."""
 
 
 class ReapRequest(msgspec.Struct, tag=True):
@@ -59,6 +64,14 @@ class ReapRequest(msgspec.Struct, tag=True):
 _question = msgspec.json.Decoder(StartRequest | ReapRequest)
 
 
+def _open_pidfd(pid: int) -> int:
+    """Do what `os.pidfd_open` does, which a Python lacks if it was built for older kernels."""
+    descriptor: int = ctypes.CDLL(None, use_errno=True).syscall(PIDFD_OPEN_SYSCALL, pid, 0)
+    if descriptor < 0:
+        raise OSError(ctypes.get_errno(), f"pidfd_open of process {pid} failed")
+    return descriptor
+
+
 class ForkedProcess:
     """A forked server process, with a subset of the `subprocess.Popen` interface."""
 
@@ -66,7 +79,7 @@ class ForkedProcess:
         self.pid = pid
         self.returncode: int | None = None
         self._template = template
-        self._ended = os.pidfd_open(pid)
+        self._ended = _open_pidfd(pid)
 
     def poll(self) -> int | None:
         """Return the exit code, or None if the process is still running."""
@@ -115,9 +128,12 @@ class ForkServer:
                 process_group=0,
             )
 
-    def start(self, folder: Path, environ: Mapping[str, str], log: Path) -> ForkedProcess:
+    def start(
+        self, folder: Path, environ: Mapping[str, str], log: Path, clock: ShiftedClock | None = None
+    ) -> ForkedProcess:
         """Start `engram serve` in `folder`."""
-        return ForkedProcess(self.request(StartRequest(str(folder), dict(environ), str(log))), self)
+        request = StartRequest(str(folder), dict(environ), str(log), None if clock is None else str(clock.path))
+        return ForkedProcess(self.request(request), self)
 
     def request(self, request: StartRequest | ReapRequest) -> int:
         """Send `request` to the helper process, and return its reply."""
@@ -149,6 +165,8 @@ def _serve(start: StartRequest) -> None:
     os.dup2(log, sys.stdout.fileno())
     os.dup2(log, sys.stderr.fileno())
     os.environ.update(start.environ)
+    if start.clock is not None:
+        follow_shift(Path(start.clock))
     sys.argv = ["engram", "serve"]
     import_module("engram.__main__").main()
 

@@ -35,7 +35,9 @@ from tests.cluster.http_requests import (
 from tests.cluster.proxy import ProxyNetwork
 from tests.cluster.sockets import find_dialler
 from tests.cluster.waiting import wait_until
+from tests.forked import get_fork_server
 from tests.server_process import ServerProcess, find_free_port, local_node_environ, log_tail
+from tests.shifted_clock import ShiftedClock
 
 START_S_MAX = 60.0
 SETTLE_S_MAX = 90.0
@@ -59,6 +61,8 @@ class ClusterOptions:
     """Five times a node's default: other tests run on the same cores, and a write gets 503 during an election."""
     has_network: bool = False
     """Whether nodes communicate through a proxy network that can be partitioned. Direct connections are cheaper."""
+    has_own_clocks: bool = False
+    """Whether each node has a clock that can be set; needs Linux."""
     disk_bytes: int | None = None
     """Each node's data is in a file system of its own, of this size; needs root."""
     environ: Mapping[str, str] = field(default_factory=dict)
@@ -83,12 +87,24 @@ class Node(ServerProcess):
         """The port that other nodes dial: the node's proxy ingress, or `raft_port` itself."""
         self.data = folder / "data"
         self.is_launched = False
+        self.clock: ShiftedClock | None = None
+        """None: it has the machine's."""
+        self._log_length_at_launch = 0
 
     def launch(self, environ: Mapping[str, str]) -> None:
         """Start the process with these settings, without waiting for it."""
         self._environ = dict(environ)
-        self._process = self._spawn()
+        self._log_length_at_launch = len(self.log)
+        if self.clock is None:
+            self._process = self._spawn()
+        else:
+            self._process = get_fork_server().start(self._folder, self._environment(), self._log_path, self.clock)
         self.is_launched = True
+
+    @property
+    def log_since_launch(self) -> str:
+        """The output of the current or most recent process."""
+        return self.log[self._log_length_at_launch :]
 
     @property
     def exit_code(self) -> int | None:
@@ -186,6 +202,8 @@ class Cluster:
         if self._network is not None:
             await self._network.open(node_id, ingress_port=announced_port, port=raft_port)
         self.nodes[node_id] = node
+        if self.plan.has_own_clocks:
+            node.clock = await asyncio.to_thread(ShiftedClock, folder / "clock")
         if self.plan.disk_bytes is not None:
             self._mount(node.data, self.plan.disk_bytes)
         if self._authority is not None:
@@ -260,7 +278,7 @@ class Cluster:
         """Wait until a node responds to HTTP requests, whether it is ready or not."""
 
         async def is_responding() -> bool:
-            self._check_alive(node_id)
+            self.check_alive(node_id)
             return await send_request(self.nodes[node_id].port, "GET", "/health") is not None
 
         await wait_until(is_responding, f"node {node_id} answers", within_s=START_S_MAX)
@@ -274,7 +292,7 @@ class Cluster:
         """Wait until all of a node's dependencies are ready: the long-term store opens after the node begins to serve."""
 
         async def is_complete() -> bool:
-            self._check_alive(node_id)
+            self.check_alive(node_id)
             readiness = await self.get_json(node_id, "/ready")
             return readiness is not None and all(each["ready"] for each in readiness["dependencies"])
 
@@ -286,7 +304,7 @@ class Cluster:
         target_index = 0 if leader is None else leader["last_applied_index"]
 
         async def is_caught_up() -> bool:
-            self._check_alive(node_id)
+            self.check_alive(node_id)
             status = await self.status(node_id)
             return status is not None and status["last_applied_index"] >= target_index
 
@@ -380,11 +398,12 @@ class Cluster:
         }
 
     async def _is_ready(self, node_id: int) -> bool:
-        self._check_alive(node_id)
+        self.check_alive(node_id)
         response = await send_request(self.nodes[node_id].port, "GET", "/ready")
         return response is not None and response.status == 200
 
-    def _check_alive(self, node_id: int) -> None:
+    def check_alive(self, node_id: int) -> None:
+        """Raise UnexpectedResponseError, with the end of its output, if a node has ended."""
         node = self.nodes[node_id]
         if node.exit_code is not None:
             raise UnexpectedResponseError(

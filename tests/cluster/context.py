@@ -8,6 +8,7 @@ from time import perf_counter
 
 import msgspec
 
+from tests.cluster.ageing_data import AgeingData
 from tests.cluster.cluster_process import Cluster
 from tests.cluster.every_write import EveryWrite
 from tests.cluster.waiting import WaitTimeoutError, deadline, pause
@@ -54,6 +55,10 @@ class DrillContext:
     """None in a cluster without keys."""
     scale: float = 1.0
     """Factor applied to the long-running parts; 1 in a full run."""
+    ageing_data: AgeingData | None = None
+    """None unless the drill lets data expire."""
+    fault_rng: random.Random = field(default_factory=random.Random)
+    """The clients draw from `rng`, too, as timing has it. This one gives the same sequence in every run of a seed."""
     rounds: list[RoundResult] = field(default_factory=list)
     notes: dict[str, list[float]] = field(default_factory=dict)
     """Additional measurements, by description."""

@@ -7,7 +7,7 @@
 
 Eight clients write, and two read back acknowledged messages, while nodes are killed, paused, partitioned, restarted, or
 lose their disks. Afterwards every node must have every acknowledged message exactly once and in order, and the digests of
-all read models must be equal.
+all read models must be equal. The drill `pairs` injects two faults at once, also wrong clocks and missing files, while data expires.
 
 Each drill runs in the mode `plain`, where clients write to the leader, and in the mode `keys`, where they write through random
 members, and other clients send every kind of write (see `every_write`). The mode `tls` is `keys` with TLS on all connections.
@@ -22,7 +22,7 @@ import sys
 import tempfile
 from collections import Counter
 from collections.abc import Awaitable, Callable, Coroutine, Iterable, Mapping, Sequence
-from contextlib import nullcontext
+from contextlib import AsyncExitStack
 from dataclasses import dataclass, field, replace
 from functools import partial
 from pathlib import Path
@@ -33,7 +33,8 @@ from rich.console import Console
 from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, TimeElapsedColumn
 
 from benchmarks.measurement.timing import describe_machine
-from tests.cluster import encryption, faults, losses, report, upgrade
+from tests.cluster import encryption, faults, losses, pairs, report, upgrade
+from tests.cluster.ageing_data import AgeingData
 from tests.cluster.checks import check_nodes, compute_node_digests, find_digest_differences
 from tests.cluster.cluster_process import DEFAULT_MODES, MODES, Cluster, ClusterOptions, Mode, Node
 from tests.cluster.context import DrillContext
@@ -78,6 +79,7 @@ class Drill:
     plan: ClusterOptions = field(default_factory=ClusterOptions)
     workload_options: WorkloadOptions = field(default_factory=WorkloadOptions)
     modes: Sequence[Mode] = MODES
+    has_ageing_data: bool = False
 
 
 PARTITIONABLE_CLUSTER = ClusterOptions(has_network=True)
@@ -128,6 +130,15 @@ DRILLS: Mapping[str, Drill] = {
         modes=("plain", "keys"),
     ),
     "anything": Drill(run_round=faults.inject_random_faults, rounds=5, rounds_full=50, plan=PARTITIONABLE_CLUSTER),
+    "pairs": Drill(
+        run_round=pairs.inject_pair,
+        rounds=5,
+        rounds_full=50,
+        plan=pairs.PLAN,
+        workload_options=pairs.WORKLOAD_OPTIONS,
+        modes=("plain",),
+        has_ageing_data=True,
+    ),
 }
 
 
@@ -209,7 +220,9 @@ def _build_context(drill: Drill, drill_options: DrillOptions, cluster: Cluster, 
         has_old_members = cluster.plan.revision is not None
         every_write = EveryWrite("once", cluster.ports, cluster.access, rng, has_old_members=has_old_members)
     scale = 1.0 if drill_options.full else QUICK_SCALE
-    return DrillContext(cluster, Workload(cluster.ports, rng, options), rng, every_write, scale)
+    ageing_data = AgeingData(cluster, rng, options) if drill.has_ageing_data else None
+    workload, fault_rng = Workload(cluster.ports, rng, options), random.Random(drill_options.seed)
+    return DrillContext(cluster, workload, rng, every_write, scale, ageing_data, fault_rng)
 
 
 async def _run_rounds(
@@ -218,7 +231,9 @@ async def _run_rounds(
     """Run the rounds and let the clients finish."""
     cluster, workload, every_write = context.cluster, context.workload, context.every_write
     try:
-        async with workload, nullcontext() if every_write is None else every_write.running():
+        async with workload, AsyncExitStack() as running:
+            for clients in filter(None, (every_write, context.ageing_data)):
+                await running.enter_async_context(clients.running())
             try:
                 for _ in range(count_rounds(outcome.drill, drill_options)):
                     await drill.run_round(context)
@@ -250,6 +265,9 @@ def _record_client_results(context: DrillContext, outcome: DrillResult) -> None:
     if every_write is not None:
         outcome.sent_once = dict(every_write.outcomes)
         outcome.problems += every_write.failures[:EXAMPLES_MAX]
+    if context.ageing_data is not None:
+        context.record_measurement("messages erased", context.ageing_data.erased_count)
+        outcome.problems += context.ageing_data.failures[:EXAMPLES_MAX]
 
 
 async def _check_writes(context: DrillContext, outcome: DrillResult) -> None:

@@ -1,8 +1,8 @@
 """Drills with disk faults, long outages and membership changes. Each function runs one round and leaves the cluster healthy."""
 
-import os
 import signal
-from collections.abc import Iterator
+import tempfile
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 from time import perf_counter
@@ -49,7 +49,7 @@ async def wipe_disk(context: DrillContext) -> None:
     await context.let_clients_write(2.0)
     await _expect_no_majority(context, wiped, stopped=other)
     await cluster.post_to_leader("/cluster/change-membership", {"members": sorted({leader, other})})
-    await _add_voter(context, wiped)
+    await add_voter(context, wiped)
     context.end_fault(fault, first_write_ms)
 
 
@@ -90,7 +90,7 @@ async def replace_member(context: DrillContext) -> None:
     leaver = leader if removes_leader else context.rng.choice([one for one in cluster.ports if one != leader])
     change = context.begin_fault()
     await cluster.launch(newcomer)
-    await _add_voter(context, newcomer)
+    await add_voter(context, newcomer)
     context.record_measurement("a node is added after s", perf_counter() - change.at_s)
     removal = context.begin_fault(leaver)
     await cluster.post_to_leader("/cluster/change-membership", {"members": sorted(set(cluster.ports) - {leaver})})
@@ -105,7 +105,7 @@ async def replace_member(context: DrillContext) -> None:
     context.end_fault(InjectedFault(at_s=change.at_s, victims=removal.victims), first_write_ms)
 
 
-async def _add_voter(context: DrillContext, node_id: int) -> None:
+async def add_voter(context: DrillContext, node_id: int) -> None:
     """Add a node that runs on an empty disk as a voter."""
     cluster = context.cluster
     node = cluster.nodes[node_id]
@@ -148,15 +148,14 @@ async def _fetch_last_applied(context: DrillContext) -> int:
 
 
 @contextmanager
-def full_file_system(folder: Path) -> Iterator[None]:
-    """Keep the file system of `folder` full for the duration of the context."""
-    path = folder / "filler"
-    descriptor = os.open(path, os.O_CREAT | os.O_WRONLY)
-    try:
-        with suppress(OSError):  # there is no room
-            while True:
-                os.write(descriptor, bytes(BLOCK_BYTES))
-        yield
-    finally:
-        os.close(descriptor)
-        path.unlink()
+def full_file_system(folder: Path) -> Iterator[Callable[[], None]]:
+    """Fill the file system of `folder` for the duration of the context, which gets a function that takes what was freed since."""
+    with tempfile.TemporaryFile(dir=folder, buffering=0) as filler:
+
+        def fill() -> None:
+            with suppress(OSError):  # there is no room
+                while True:
+                    filler.write(bytes(BLOCK_BYTES))
+
+        fill()
+        yield fill

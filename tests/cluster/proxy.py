@@ -10,6 +10,7 @@ import socket
 import struct
 from collections.abc import Callable
 from functools import partial
+from time import perf_counter
 from types import TracebackType
 from typing import Self, cast
 
@@ -17,6 +18,9 @@ HOST = "127.0.0.1"
 
 _LINGER_ZERO = struct.pack("ii", 1, 0)
 """SO_LINGER with a timeout of zero: the peer gets a reset."""
+
+QUEUED_S_MAX = 0.3
+"""A connection is reset if its lookup cannot begin by then. A node soon gives up and dials again, so a backlog would never shrink."""
 
 Direction = tuple[int, int]
 """Sender and receiver."""
@@ -87,8 +91,15 @@ class ProxyNetwork:
         self._group.create_task(self._admit(node_id, ingress_port, port, end))
 
     async def _admit(self, node_id: int, ingress_port: int, port: int, end: _Endpoint) -> None:
+        accepted_s = perf_counter()
+
+        def find_dialler() -> int | None:
+            if perf_counter() - accepted_s > QUEUED_S_MAX:
+                return None
+            return self._find_dialler(end.peer_port, ingress_port)
+
         # In a thread: it reads files, and meanwhile the others talk on.
-        dialler = await asyncio.to_thread(self._find_dialler, end.peer_port, ingress_port)
+        dialler = await asyncio.to_thread(find_dialler)
         if dialler is None or end.is_closed:  # it hung up while it was looked for
             end.abort()
             return

@@ -58,5 +58,26 @@ async def test_the_released_version_is_upgraded_node_by_node_and_nothing_is_lost
     assert outcome.digests_equal
 
 
+@pytest.mark.drill
+@pytest.mark.linux("the nodes' disks are file systems in memory")
+@pytest.mark.timeout(600)
+async def test_nothing_is_lost_or_expires_early_while_one_member_is_away_and_another_has_a_wrong_clock(
+    tmp_path: Path,
+) -> None:
+    options = DrillOptions(seed=1_300_912, rounds=2, heartbeat_ms=100, election_ms=1000, gentle=True)
+
+    outcome = await run_drill("pairs", options, tmp_path, lambda: None)
+
+    if outcome.skipped:
+        pytest.skip(f"NOT CHECKED: {outcome.skipped}; on Linux: sudo make drills")
+    assert outcome.problems == []
+    assert outcome.digests_equal
+    assert outcome.notes["messages erased"][0] > 0
+    pairs = {note.partition(":")[0] for note in outcome.notes}
+    assert pairs >= {"follower killed, another clock behind", "follower lost -wal, another clock ahead"}, (
+        "the list of faults has changed: find a seed that draws these again"
+    )
+
+
 def test_drill_that_ended_early_does_not_pass() -> None:
     assert not DrillResult(drill="kill-leader", heartbeat_ms=50, election_ms=300, seed=7).has_passed

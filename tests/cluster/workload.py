@@ -47,6 +47,7 @@ class WorkloadOptions:
     text_bytes: int = 100
     read_every_s: float = 0.025
     access: Access = NO_KEY
+    retried_statuses: Collection[int] = (503, 504)
 
 
 class Acknowledgement(NamedTuple):
@@ -88,6 +89,7 @@ class FailoverClient:
         """Responses that show that a node is broken. The client continues with another node, but no fault excuses them."""
         self._ports = ports
         self._rng = rng
+        self._retried_statuses = options.retried_statuses
         self._has_key = options.access.key is not None
         self._connections = MemberConnections(ports, options.access, options.timeout_s)
 
@@ -100,7 +102,7 @@ class FailoverClient:
         response: HttpResponse | None = None
         for _ in range(2):
             response = await self._send(request)
-            if response is None or response.status in {503, 504}:
+            if response is None or response.status in self._retried_statuses:
                 break
             self.outcomes[str(response.status)] += 1
             if response.status in accepted:
@@ -114,7 +116,7 @@ class FailoverClient:
                 break
         else:
             self.outcomes["redirected twice"] += 1
-        if response is not None and response.status in {503, 504}:
+        if response is not None and response.status in self._retried_statuses:
             self.outcomes[str(response.status)] += 1
         self.switch_node()
         return None
