@@ -87,7 +87,11 @@ def test_every_link_within_the_routes_has_exactly_one_target(pages: dict[str, st
 
 def test_every_error_code_is_listed_with_its_status_or_exit_code(pages: dict[str, str]) -> None:
     kinds = [kind for kind in vars(errors).values() if isinstance(kind, type) and issubclass(kind, errors.FatalError)]
-    fatal = {kind.code: 2 if kind.code == "config" else 1 for kind in kinds if kind is not errors.FatalError}
+    fatal = {
+        kind.code: 2 if kind.code in {"config", "lost_entries", "diverged_log"} else 1
+        for kind in kinds
+        if kind is not errors.FatalError
+    }
 
     rows = re.findall(r"^\| `(\w+)` \| (\d+) \|", pages["errors.md"], re.MULTILINE)
 

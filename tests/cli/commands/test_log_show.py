@@ -114,7 +114,7 @@ def test_vectors_are_shown_as_text_spans(run: Run) -> None:
 def test_a_table_has_a_row_for_each_event(run: Run) -> None:
     rows = run("log", "show", "--from", "7").out.splitlines()
 
-    assert rows == ["       7    1 2023-11-14T22:13:20.000Z SessionDeleted    s1"]
+    assert rows == ["       7          1 2023-11-14T22:13:20.000Z SessionDeleted    s1"]
     assert AT_MS == 1_700_000_000_000
 
 
