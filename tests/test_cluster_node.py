@@ -105,7 +105,7 @@ async def test_follower_metrics_and_reads(tmp_path: Path) -> None:
         assert get_header(sent, b"location") == b"http://127.0.0.1:%d/sessions/s%%201/messages?" % cluster.ports[leader]
         assert counted["engram_raft_is_leader"] == 0
         assert counted["engram_snapshot_install_total"] == 1
-        assert counted["engram_raft_leader_changes_total"] == 1
+        assert counted["engram_raft_leader_changes_total"] == 0, "the first leader is no change"
         assert (await metrics(cluster, leader))["engram_raft_is_leader"] == 1
 
 

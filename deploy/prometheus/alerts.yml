@@ -19,7 +19,8 @@ groups:
           summary: "No node of {{ $labels.job }} leads: nothing can be written"
           runbook: docs/runbook.md#engramnoleader
       - alert: EngramLeaderChanges
-        expr: max by (namespace, job) (increase(engram_raft_leader_changes_total[15m])) > 3
+        # A restart of three nodes can hand over three times, and `increase` extrapolates that to a little more.
+        expr: max by (namespace, job) (increase(engram_raft_leader_changes_total[15m])) >= 4
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.job }} has had {{ $value | humanize }} leaders within 15 minutes"
@@ -45,6 +46,12 @@ groups:
         annotations:
           summary: "Reads on {{ $labels.instance }} are {{ $value }} entries behind"
           runbook: docs/runbook.md#engramreadsbehind
+      - alert: EngramErasureWaits
+        expr: engram_erasure_wait_seconds > 300
+        labels: {severity: warning}
+        annotations:
+          summary: "Deleted data has stayed in {{ $labels.store }} of {{ $labels.instance }} for {{ $value | humanizeDuration }}"
+          runbook: docs/runbook.md#engramerasurewaits
       - alert: EngramDiskFillsUp
         # What a node takes in its first hours, an import for one, says nothing about the next day.
         expr: engram_disk_free_bytes < 1e9 or predict_linear(engram_disk_free_bytes[6h], 86400) < 0 and engram_disk_free_bytes offset 2h

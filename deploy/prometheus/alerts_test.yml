@@ -75,6 +75,40 @@ tests:
           - exp_labels: {severity: critical, job: engram}
             exp_annotations: {summary: "No node of engram leads: nothing can be written", runbook: docs/runbook.md#engramnoleader}
 
+  - name: a restart of one node after the other, each while it leads, and with a deletion that waits for its start
+    interval: 15s
+    input_series:
+      - {series: 'up{job="engram", instance="a"}', values: 1x78 0x2 1x80}
+      - {series: 'up{job="engram", instance="b"}', values: 1x86 0x2 1x72}
+      - {series: 'up{job="engram", instance="c"}', values: 1x94 0x2 1x64}
+      - {series: 'engram_raft_is_leader{job="engram", instance="a"}', values: 1x77 0 stale _x2 0x11 1x68}
+      - {series: 'engram_raft_is_leader{job="engram", instance="b"}', values: 0x77 1x7 0 stale _x2 0x72}
+      - {series: 'engram_raft_is_leader{job="engram", instance="c"}', values: 0x85 1x7 0 stale _x2 0x64}
+      - {series: 'engram_raft_leader_changes_total{job="engram", instance="a"}', values: 0x77 1 stale _x2 0x3 1x7 2x68}
+      - {series: 'engram_raft_leader_changes_total{job="engram", instance="b"}', values: 0x77 1x7 2 stale _x2 0x3 1x68}
+      - {series: 'engram_raft_leader_changes_total{job="engram", instance="c"}', values: 0x77 1x7 2x7 3 stale _x2 0x64}
+      - {series: 'engram_raft_members_away{job="engram", instance="b"}', values: 0x78 1x2 0x4 stale _x2 0x72}
+      - {series: 'engram_projection_lag_entries{job="engram", instance="a", projection="primary"}', values: 0x78 stale _x2 5000x2 0x77}
+      - {series: 'engram_erasure_wait_seconds{job="engram", instance="a", store="lancedb"}', values: 0x78 stale _x2 5+15x2 0x77}
+    promql_expr_test:
+      - expr: max_over_time(ALERTS{alertstate="firing"}[40m])
+        eval_time: 40m
+        exp_samples: []
+
+  - name: an erasure that waits for a bucket, until that is back
+    interval: 15s
+    input_series:
+      - {series: 'engram_erasure_wait_seconds{job="engram", instance="a", store="lancedb"}', values: 0+15x40 0x20}
+      - {series: 'engram_erasure_wait_seconds{job="engram", instance="a", store="redis"}', values: 0.1x60}
+    alert_rule_test:
+      - {alertname: EngramErasureWaits, eval_time: 4m}
+      - alertname: EngramErasureWaits
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: engram, instance: a, store: lancedb}
+            exp_annotations: {summary: Deleted data has stayed in lancedb of a for 6m 0s, runbook: docs/runbook.md#engramerasurewaits}
+      - {alertname: EngramErasureWaits, eval_time: 12m}
+
   - name: a cluster of another name, and one of that name in another namespace
     interval: 15s
     input_series:

@@ -18,7 +18,7 @@ from engram.node.lost_entries import LossGuard, find_loss_in_log
 from engram.node.offline_log import OfflineLog
 from engram.node.storage import open_log as open_log_of
 from engram.projections.eraser import Eraser
-from engram.projections.lance.table_name import is_inside_folder
+from engram.projections.lance.table_places import is_inside_folder
 from engram.projections.maintenance.replay import replay_up_to
 from engram.projections.primary.store import PrimaryStore
 from engram.settings.config import Config

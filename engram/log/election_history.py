@@ -40,7 +40,9 @@ class ElectionHistory:
         last_leader_id, self._leader_id = self._leader_id, raft.leader_id
         if raft.leader_id == last_leader_id:
             return
-        self._metrics.count_leader_change(raft.leader_id)
+        # Neither the leader that a starting node finds is new, nor one that it hears again after a broken connection.
+        is_new = bool(self.latest) and self.latest[-1].term != raft.term
+        self._metrics.count_leader_change(raft.leader_id, is_new=is_new)
         if raft.leader_id:
             self.latest.append(Election(raft.term, raft.leader_id, self._clock.now_ms()))
         if is_single_node:

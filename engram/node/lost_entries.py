@@ -141,7 +141,6 @@ class LossGuard:
 
 def _delete_derived_files(projections_path: Path, tables: TableFiles, data_dir: Path) -> None:
     """Delete what may have the texts of lost entries, which no later erasure would find."""
-    if tables.is_local:  # a table in a bucket is replaced when the feed finds it ahead of the log
-        tables.delete()
+    tables.discard()
     db_file.delete_file(projections_path)
     disk.remove(data_dir / running_file.FILE_NAME)

@@ -44,5 +44,7 @@ class NodeState(NamedTuple):
     """Free space on the disks, by what is stored there."""
     certificates_left_s: Mapping[str, float] = {}
     """For how long each certificate is still valid, by its listener; negative: it has expired."""
+    erasure_waits_s: Mapping[str, float] = {}
+    """How long the oldest erasure has waited, by the store that it waits for."""
     frontends: int = 0
     """Frontend processes that serve HTTP."""

@@ -205,8 +205,8 @@ MUTANTS = (
         "changes-below-the-base-taken-up-again",
         "after a restart membership changes are applied a second time",
         "engram/log/disk/sqlite.py",
-        "rows.read_membership_changes(connection, base_index, up_to)",
-        "rows.read_membership_changes(connection, min(base_index, 0), up_to)",
+        "rows.read_membership_changes(connection, start, up_to)",
+        "rows.read_membership_changes(connection, min(start, 0), up_to)",
         ("tests/log/test_driver.py",),
     ),
     Mutant(

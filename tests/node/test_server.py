@@ -88,6 +88,8 @@ async def write(server: ServerProcess, count: int) -> None:
 CONSTANT = {"engram_raft_is_leader", "engram_raft_term", "engram_build_info"}
 PASSING = {
     "engram_projection_lag_entries",
+    "engram_erasure_wait_seconds",  # test_old_tables.py
+    "engram_raft_leader_changes_total",  # log/test_election_history.py
     "engram_memory_embedding_queue_size",
     "engram_embedding_pending_records",
     "engram_reembedding_remaining",
@@ -143,8 +145,6 @@ async def test_every_documented_metric_changes(
         series = next(candidate for candidate in (name, f"{name}_count") if candidate in after)
         if name in CONSTANT:
             assert after[series] == 1.0, name
-        elif name == "engram_raft_leader_changes_total":
-            assert after[series] >= 1.0, name
         else:
             assert after[series] > before.get(series, 0.0), name
 

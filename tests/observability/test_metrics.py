@@ -75,7 +75,7 @@ async def test_a_change_of_leader_counts_once() -> None:
     metrics = Metrics(version="1.2.3")
 
     for leader_id in (1, 0, 2):
-        metrics.count_leader_change(leader_id)
+        metrics.count_leader_change(leader_id, is_new=True)
 
     assert samples(metrics.render())["engram_raft_leader_changes_total"] == 2
 

@@ -133,3 +133,18 @@ def files_with(folder: Path, marker: str) -> list[Path]:
 async def search_message_ids(store: LanceStore, scope: SearchScope, k: int = 1000) -> list[str]:
     """Return the sorted ids of all messages in `scope`. A message with two chunks appears twice."""
     return sorted(hit.message_id for hit in await store.search(as_query(1), scope, k))
+
+
+class FixedMembers:
+    """A cluster with the store ids `current`, which once also had `former`."""
+
+    def __init__(self, current: set[str], former: Sequence[str] = ()) -> None:
+        self._current = current
+        self._former = former
+
+    def list_store_ids(self) -> set[str]:
+        return self._current
+
+    async def sort_non_members(self, store_ids: Sequence[str]) -> tuple[list[str], list[str]]:
+        others = [each for each in store_ids if each not in self._current]
+        return [each for each in others if each in self._former], [each for each in others if each not in self._former]

@@ -13,6 +13,7 @@ from engram.inference.remote.embedder import OpenAIEmbedder
 from engram.log.replica import Replica
 from engram.processes.failures import list_failures
 from engram.projections.lance.feed import LanceStatus
+from engram.projections.lance.sweeper import SweepStatus, describe_foreign_tables
 from engram.projections.redis.projection import RedisProjection
 from engram.recall.ranking.query_vectors import Embedder
 from engram.tls.reload import describe_validity
@@ -151,15 +152,32 @@ def learning_status(worker: LearningWorker | None) -> Sequence[DependencyStatus]
 def lancedb_status(status: LanceStatus) -> DependencyStatus:
     """Return the state of LanceDB; no request needs it."""
     detail = (
-        f"vectors up to entry {status.cursor}, {format_count(status.lag_rows, 'vector')} behind"
-        if status.ready
+        f"vectors up to entry {status.cursor}, {format_count(status.lag_entries, 'entry')} behind"
+        if status.ready or status.is_stalled
         else "not open yet"
     )
     if status.ready and status.rows_to_index:
         detail += f", {format_count(status.rows_to_index, 'vector')} to index"
+    if status.is_stalled:
+        detail += "; it does not answer: check its disk or bucket"
     if status.last_error is not None:  # LanceDB's own message can name buckets and addresses: it is only in the log
         detail = f"failed to {status.last_error.partition(':')[0]}, trying again: the node's output has the reason"
     return DependencyStatus("lancedb", ready=status.ready, detail=detail, required=False)
+
+
+def old_tables_status(status: SweepStatus) -> Sequence[DependencyStatus]:
+    """Return the tables of LanceDB that no erasure reaches, if there are any."""
+    problems = []
+    if status.has_dead_tables:
+        problems.append("tables of an earlier location or member are not deleted yet: the node's output has any error")
+    if status.foreign_tables:
+        problems.append(describe_foreign_tables(status.foreign_tables))
+    detail = "; ".join(problems)
+    return (
+        [DependencyStatus("old_tables", ready=not status.has_dead_tables, detail=detail, required=False)]
+        if problems
+        else ()
+    )
 
 
 def processes_status() -> Sequence[DependencyStatus]:

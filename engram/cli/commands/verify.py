@@ -7,7 +7,7 @@ its name, the first key, and the entry that made it.
 import asyncio
 import shutil
 from collections.abc import AsyncIterator, Callable, Iterator, Mapping, Sequence
-from contextlib import asynccontextmanager, contextmanager
+from contextlib import asynccontextmanager, closing, contextmanager
 from functools import partial
 from pathlib import Path
 from typing import Final
@@ -18,18 +18,21 @@ from engram.disk.database import sqlite_files
 from engram.errors import CorruptionError
 from engram.log.disk.completeness import LogEnd
 from engram.log.disk.sqlite import SqliteLog
+from engram.log.member_history import MemberHistory
 from engram.node.embedder_setup import stored_vector_space
 from engram.node.lost_entries import explain_loss, find_loss_in_log, find_loss_in_read_models
 from engram.node.offline_log import OfflineLog
 from engram.node.storage import open_configured_redis
 from engram.projections.lance.store import LanceError
+from engram.projections.lance.sweeper import TableSweeper
 from engram.projections.lance.table_name import create_lance_store
+from engram.projections.lance.table_places import TablePlaces
 from engram.projections.maintenance.comparison import StoreDifference
 from engram.projections.maintenance.integrity_check import check_file
 from engram.projections.maintenance.job import MaintenanceJob
 from engram.projections.maintenance.replay import replay_up_to
 from engram.projections.maintenance.scratch_folders import VERIFY_PREFIX, scratch_folder
-from engram.projections.maintenance.verify import StoreVerifier
+from engram.projections.maintenance.verify import StoreVerifier, note_foreign_tables
 from engram.projections.primary.store import PrimaryStore
 from engram.recall.lines.lance_rows import LINE_EMBEDDER
 from engram.settings.config import Config
@@ -130,6 +133,9 @@ async def _verify_lancedb_and_redis(
     except LanceError as error:
         description = f"{config.lance_uri} cannot be read: {error}"
         job.findings.append(StoreDifference("lancedb", "memories", None, "", 0, description))
+    places = TablePlaces(config.lance_uri, config.data_dir, log.state.store_id)
+    with closing(TableSweeper(places, MemberHistory(log).find_foreign)) as sweeper:
+        await note_foreign_tables(job, sweeper)
     redis = open_configured_redis(config)
     if redis is not None:
         try:

@@ -10,6 +10,7 @@ import numpy.typing as npt
 from engram.processes.rpc_method import RpcMethod, optional_type
 from engram.projections.lance.feed import LanceStatus, NearestChunks
 from engram.projections.lance.rows import LanceErasure, SearchScope
+from engram.projections.lance.sweeper import SweepStatus
 from engram.projections.maintenance.job import MaintenanceJob
 from engram.projections.maintenance.periodic_digests import Digests
 from engram.projections.primary.rows import EmbeddingSpace
@@ -42,6 +43,7 @@ class FeedsStatus(NamedTuple):
     refilled: int
     settled_index: int | None = None
     """The log index up to which the process has nothing left to do; None while it has."""
+    sweep: SweepStatus = SweepStatus()
 
 
 class FeedEntry(msgspec.Struct, frozen=True, array_like=True, gc=False):
@@ -64,6 +66,8 @@ NEAREST: Final = RpcMethod(
 SWITCH_SPACE: Final = RpcMethod("switch_space", EmbeddingSpace, NoneType)
 REFILL: Final = RpcMethod("refill", int, NoneType)
 """Sequence number of the refill; `FeedsStatus.refilled` reports it on completion."""
+SWEEP: Final = RpcMethod("sweep", NoneType, NoneType)
+"""The members have changed."""
 VERIFY: Final = RpcMethod("verify", MaintenanceJob, MaintenanceJob)
 """Answered when the job has ended."""
 SET_SCRUBBING: Final = RpcMethod("set_scrubbing", bool, NoneType)
@@ -78,5 +82,7 @@ PROGRESS: Final = RpcMethod("progress", MaintenanceJob, NoneType)
 """The job as it is now."""
 MEASUREMENT: Final = RpcMethod("measurement", tuple[str, list[float | str]], NoneType)
 """Name of a method of `FeedObserver`, and its arguments."""
+SORT_NON_MEMBERS: Final = RpcMethod("sort_non_members", list[str], tuple[list[str], list[str]])
+"""The argument and result of `sweeper.SortNonMembers`."""
 READ: Final = RpcMethod("read", tuple[int, int], list[FeedEntry])
 """The log index after which to read, and the maximum number of entries."""

@@ -113,6 +113,21 @@ class Database(NamedTuple):
             disk.remove_folder(path)
             disk.sync(path.parent)
 
+    def list_tables(self) -> list[str]:
+        """Return the names of the tables, also of damaged ones."""
+        if (path := parse_local_path(self.uri)) is None:
+            folders = self.lance.file.LanceFileSession(self.uri).list_with_delimiter().common_prefixes
+        else:
+            folders = [folder.name for folder in path.glob("*.lance")]
+        return sorted(folder.removesuffix(".lance") for folder in folders if folder.endswith(".lance"))
+
+    def has_row_files(self, name: str) -> bool:
+        """Return whether a table has a file with rows. Some object stores go on listing the folders of a deleted table."""
+        uri = self._table_uri(name)
+        if (path := parse_local_path(uri)) is None:
+            return bool(self.lance.file.LanceFileSession(uri).list_with_delimiter("data").objects)
+        return any(path.glob("data/*"))
+
     def sync_removals(self, name: str) -> None:
         """Make it durable that files of a local table are deleted. Lance flushes nothing, so a power cut would bring them back."""
         if (path := parse_local_path(self._table_uri(name))) is None:

@@ -9,6 +9,7 @@ from pathlib import Path
 
 from engram.projections.lance.rows import TABLE
 from engram.projections.lance.store import LanceStore
+from engram.projections.lance.table_places import TablePlaces, table_suffix
 from engram.projections.primary.rows import EmbeddingSpace
 
 
@@ -22,14 +23,5 @@ def create_lance_store(
         accepts_other_space=accepts_other_space,
         table=lambda: TABLE + table_suffix(uri, data_dir, store_id),
         store_id=store_id,
+        places=TablePlaces(uri, data_dir, store_id),
     )
-
-
-def table_suffix(uri: str, data_dir: Path, store_id: str) -> str:
-    """Return what the names of a node's tables end with."""
-    return "" if is_inside_folder(uri, data_dir) else f"_{store_id}"
-
-
-def is_inside_folder(uri: str, folder: Path) -> bool:
-    """Return whether a URI is in the data folder, which one process has to itself; follows symbolic links."""
-    return "://" not in uri and Path(uri).resolve().is_relative_to(folder.resolve())

@@ -9,10 +9,12 @@ from collections.abc import Awaitable, Callable, Container
 from functools import partial
 from typing import Final
 
+from engram.errors import EngramError
 from engram.projections.entries import LogEntry, ReadEntries
 from engram.projections.lance.line_feed import LineEmbedder, LineFeed
 from engram.projections.lance.rows import LINES_TABLE
 from engram.projections.lance.store import LanceError, LanceStore
+from engram.projections.lance.sweeper import TableSweeper, describe_foreign_tables
 from engram.projections.maintenance import lance_comparison, redis_comparison
 from engram.projections.maintenance.comparison import StoreDifference, compare_stores
 from engram.projections.maintenance.integrity_check import UncheckedTable, check_live_store, table_names
@@ -169,6 +171,15 @@ class StoreVerifier:
             self._job.add_note(
                 f"not in Redis, which keeps only those in use: {format_count(absent_sessions, 'session')}"
             )
+
+
+async def note_foreign_tables(job: MaintenanceJob, sweeper: TableSweeper) -> None:
+    """Name the tables of other clusters in LanceDB's location. They are no finding, since clusters may share one."""
+    try:
+        if names := await sweeper.find_foreign_tables():
+            job.add_note(describe_foreign_tables(names))
+    except (LanceError, EngramError) as error:
+        job.add_note(f"it is unknown whether LanceDB has tables of another cluster: {error}")
 
 
 async def verify_running_node(

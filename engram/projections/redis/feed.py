@@ -61,18 +61,18 @@ class RedisFeed:
         new_id: Callable[[], str],
         options: RedisOptions | None = None,
     ) -> None:
-        self._store = store
-        self._source = source
+        self._store, self._source = store, source
         self._log_store = log_store
         self._ttl_s = ttl_s
         self._batches = BatchBuilder(source, log_store=log_store, window=store.window, ttl_s=ttl_s, clock=clock)
-        self._clock = clock
-        self._observer = observer
+        self._clock, self._observer = clock, observer
         self._new_id = new_id
         self._options = options or RedisOptions()
         self._changes = ChangedSessions()
         self._removed: set[SessionName] = set()
         """Changed sessions that lost something."""
+        self._erasure_since_s: float | None = None
+        """Since when a deletion waits for the server to take a write; None: none does."""
         self._contents: dict[SessionName, RedisContents] = {}
         self._written_state: RedisState | None = None
         """The state that was written last, as far as is known."""
@@ -107,6 +107,8 @@ class RedisFeed:
             return
         self._changes.add(names, log_index)
         self._removed.update(name for name in removed if name.session_id)
+        if self._removed and self._erasure_since_s is None:
+            self._erasure_since_s = self._clock.monotonic_s()
         if self._changes.has_overflowed:
             self._removed.clear()
         self._wake.set()
@@ -126,14 +128,16 @@ class RedisFeed:
 
     def status(self) -> RedisStatus:
         """Return its state."""
-        state = self._written_state
+        state, since_s = self._written_state, self._erasure_since_s
+        is_known = state is not None and state.complete and not self._changes.has_overflowed
         return RedisStatus(
             ready=self._is_serving and self._last_error is None,
-            applied=0 if state is None or not state.complete else self._written_up_to_index(),
+            applied=self._written_up_to_index() if is_known else 0,
             waiting_sessions=len(self._changes),
             compared_sessions=None if self._backfill is None else self._backfill.compared,
             unscrubbed=state is None or state.unscrubbed,
             last_error=self._last_error,
+            erasure_wait_s=0.0 if since_s is None else self._clock.monotonic_s() - since_s,
         )
 
     def pending_sessions(self) -> ChangedSessions:
@@ -183,6 +187,8 @@ class RedisFeed:
     async def run(self) -> None:
         """Feed until cancelled; pending changes are written then, if that is possible at once."""
         try:
+            if await self._source.unconfirmed_erasure_index():  # an earlier run may have left it undone
+                self._erasure_since_s = self._clock.monotonic_s()
             while True:
                 try:
                     await self._resume()
@@ -297,6 +303,7 @@ class RedisFeed:
             await self._check_server_state()
         started_s = self._clock.monotonic_s()
         await self._write_changes()
+        self._restart_erasure_wait()
         if self._backfill is not None:
             await self._advance_backfill(self._backfill)
         await self._scrub_server_files()
@@ -308,6 +315,9 @@ class RedisFeed:
             if self._scrubber.is_refused or not self._expected_state().unscrubbed:
                 self._erased_index = self._written_up_to_index()
         await self._pause(self._clock.monotonic_s() - started_s)
+
+    def _restart_erasure_wait(self) -> None:
+        self._erasure_since_s = self._clock.monotonic_s() if self._removed else None
 
     async def _check_server_state(self) -> None:
         """Make sure that the server has the state that was written last."""
@@ -446,6 +456,7 @@ class RedisFeed:
         if removed_names := set(self._removed):
             await self._store.remove_sessions(removed_names)
             self._removed -= removed_names  # nothing can have been written there meanwhile
+            self._restart_erasure_wait()
             self._invalidate_state()
             self._scrubber.request_rewrite()
             self._notify_progress()

@@ -38,6 +38,8 @@ class RedisStatus(NamedTuple):
     """The server's files may still hold what was forgotten."""
     last_error: str | None
     """The last error; None after the next success."""
+    erasure_wait_s: float = 0.0
+    """How long the server has taken no write while it may have deleted data."""
 
 
 class OutageLogger:

@@ -23,6 +23,12 @@ def test_lancedb_error_details_appear_only_in_the_log() -> None:
     assert dependency.detail == "failed to write, trying again: the node's output has the reason"
 
 
+def test_a_stalled_lancedb_says_how_far_it_is_behind() -> None:
+    dependency = lancedb_status(LanceStatus(7, 0, 0, None, ready=False, lag_entries=3, is_stalled=True))
+
+    assert dependency.detail == "vectors up to entry 7, 3 entries behind; it does not answer: check its disk or bucket"
+
+
 DAY_S = 86_400
 
 

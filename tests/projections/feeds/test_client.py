@@ -26,7 +26,7 @@ from engram.projections.primary.rows import EmbeddingSpace
 from engram.projections.primary.store import PrimaryStore
 from engram.util.clock import SystemClock
 from tests.cluster.waiting import POLL_S, pause
-from tests.projections.embedded import files_with
+from tests.projections.embedded import FixedMembers, files_with
 from tests.projections.histories import (
     History,
     MemoryLog,
@@ -77,6 +77,7 @@ async def until(is_so: Callable[[], bool]) -> None:
 
 @asynccontextmanager
 async def running_feeds(folder: Path, history: History = HISTORY) -> AsyncIterator[FeedsHarness]:
+    members = FixedMembers({"a-store"})
     log, metrics, plans = MemoryLog(to_entries(history)), Metrics(version="test"), list[int]()
 
     def last_index() -> int:
@@ -88,7 +89,7 @@ async def running_feeds(folder: Path, history: History = HISTORY) -> AsyncIterat
     await apply(store, log.committed)
     feeds = FeedsClient(
         FeedsConfig(str(store.path), str(folder / "lancedb"), str(folder), "a-store", SPACE), store, log.read, last_index,
-        observer=metrics, clock=SystemClock(), rng=random.Random(1), on_space_changed=lambda: None,
+        members=members, observer=metrics, clock=SystemClock(), rng=random.Random(1), on_space_changed=lambda: None,
     )  # fmt: skip
     running = asyncio.get_running_loop().create_task(feeds.run())
     try:
@@ -164,6 +165,28 @@ async def test_erasure_sent_to_a_killed_process_is_done_by_the_next_one(
         assert node.pid() not in {None, pid}
     assert "a process of this node ended; it is started again" in caplog.messages
     assert node.pid() is None
+
+
+async def test_a_frozen_store_is_behind_and_not_ready_and_its_erasure_waits(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async with running_feeds(tmp_path) as node:
+        await until(lambda: not node.feeds.status().lag_entries)
+        monkeypatch.setattr(client, "STALL_S", 0.5)
+        pid = node.pid()
+        os.kill(pid, signal.SIGSTOP)
+        try:
+            await node.store.apply([node.log.append(deleted("m1"))])
+            forgetting = asyncio.get_running_loop().create_task(node.feeds.forget("s", "default", "m1", 5))
+            await until(lambda: node.feeds.status().is_stalled and node.feeds.measure_erasure_waits_s()["lancedb"] > 0)
+            frozen = node.feeds.status()
+        finally:
+            os.kill(pid, signal.SIGCONT)
+        await forgetting
+        await until(lambda: node.feeds.status().ready and not node.feeds.status().lag_entries)
+
+        assert (frozen.ready, frozen.lag_entries) == (False, 1)
+        assert node.feeds.measure_erasure_waits_s() == {"lancedb": 0, "old_tables": 0}
 
 
 async def test_request_during_process_start_is_carried_out(tmp_path: Path) -> None:

@@ -47,6 +47,52 @@ def keys_of(server: RedisServer, session_id: str = "s") -> list[str]:
     return [key for key in server.contents() if f":{session_id}:" in key]
 
 
+class TestErasureWait:
+    async def test_a_frozen_server_is_behind_and_a_deletion_waits_for_it(
+        self, server: RedisServer, primary: PrimaryStore
+    ) -> None:
+        harness = RedisHarness(primary, server.url)
+        await harness.write(appended("m1"))
+
+        async with harness.fed():
+            server.pause()
+            await harness.write(appended("m2"))
+            without_deletion = harness.feed.status()
+            await harness.write(deleted("m1"))
+            await harness.until(lambda: harness.feed.status().erasure_wait_s > 0.1, "the deletion waits")
+            frozen = harness.feed.status()
+            server.resume()
+            await harness.until(lambda: not harness.feed.status().erasure_wait_s, "the deletion is done")
+
+            assert (without_deletion.erasure_wait_s, frozen.applied) == (0, 1)
+            assert "m1" not in str(server.contents())
+
+    async def test_a_deletion_of_an_earlier_run_waits_for_a_server_that_is_away(self, primary: PrimaryStore) -> None:
+        earlier = RedisHarness(primary, f"redis://127.0.0.1:{find_free_port()}")
+        await earlier.write(appended("m1"))
+        await earlier.write(deleted("m1"))
+        await primary.complete_erasures(await primary.pending_erasures(limit=9, log_is_clean=False), log_only=True)
+        harness = RedisHarness(primary, f"redis://127.0.0.1:{find_free_port()}")
+
+        async with harness.running():
+            await harness.until(lambda: bool(harness.failures.operations), "it fails")
+
+            assert harness.feed.status().erasure_wait_s > 0
+
+    async def test_a_server_is_behind_when_more_has_changed_than_is_tracked(
+        self, server: RedisServer, primary: PrimaryStore
+    ) -> None:
+        harness = RedisHarness(primary, server.url)
+
+        async with harness.fed():
+            server.kill()
+            await harness.until(lambda: bool(harness.failures.operations), "it fails")
+            harness.feed.pending_sessions().changes_max = 0
+            await harness.write(appended("m1"))
+
+            assert harness.feed.status().applied < primary.applied_index
+
+
 class TestBackfill:
     async def test_existing_sessions_are_written_at_the_start(self, server: RedisServer, primary: PrimaryStore) -> None:
         harness = RedisHarness(primary, server.url)

@@ -147,7 +147,7 @@ class _LeaderObserver(Transactions):
         super().__init__()
         self._process = process
 
-    def count_leader_change(self, leader_id: int) -> None:
+    def count_leader_change(self, leader_id: int, **_: bool) -> None:
         status = self._process.replica.status()
         if leader_id == status.node_id:
             self._process.machine.world.checker.on_elected(self._process, status.term)
