@@ -10,6 +10,7 @@ from typing import Any
 
 import pytest
 import yaml
+from pathspec import GitIgnoreSpec
 
 from engram.cli.own_nodes import is_own_node
 from engram.settings.catalog import ENGRAM_PREFIX, SETTINGS
@@ -43,13 +44,21 @@ def environment(path: Path, service: str, overrides: Mapping[str, str]) -> dict[
     }
 
 
-def render(path: Path, **overrides: str) -> dict[str, Any]:
+def render(*paths: Path, **overrides: str) -> dict[str, Any]:
     """Return the project as Compose itself reads it, which needs no Docker daemon."""
     script = "source scripts/compose.sh; find_compose"
     found = subprocess.run(["bash", "-c", script], cwd=PROJECT, capture_output=True, text=True, check=False)
     if found.returncode != 0:
-        pytest.skip(f"NOT CHECKED: {path.name} as Compose reads it; {found.stdout.strip()}")
-    command = [*found.stdout.split(), "--env-file", os.devnull, "-f", str(path), "config", "--format", "json"]
+        pytest.skip(f"NOT CHECKED: {paths[0].name} as Compose reads it; {found.stdout.strip()}")
+    command = [
+        *found.stdout.split(),
+        "--env-file",
+        os.devnull,
+        *(f"--file={path}" for path in paths),
+        "config",
+        "--format",
+        "json",
+    ]
     environ = {name: os.environ[name] for name in ("PATH", "HOME") if name in os.environ} | overrides
     return json.loads(subprocess.run(command, env=environ, capture_output=True, check=True).stdout)
 
@@ -239,6 +248,25 @@ class TestAsComposeReadsThem:
                 None,
                 ["/data"],
             )  # or the image would get a volume there
+
+
+@pytest.mark.node
+@pytest.mark.long
+def test_with_certificates_each_node_mounts_only_its_own_and_keeps_its_data() -> None:
+    services = render(CLUSTER, PROJECT / "docker-compose.tls.yml", RAFT_TLS="required")["services"]
+
+    for name in ("node-1", "node-2", "node-3"):
+        mounts = {volume["target"]: volume["source"] for volume in services[name]["volumes"]}
+        environ = services[name]["environment"]
+        assert mounts == {"/data": name.replace("node", "data"), environ["RAFT_TLS_DIR"]: str(PROJECT / "certs" / name)}
+        assert environ["RAFT_TLS"] == "required"
+
+
+@pytest.mark.parametrize("path", ["certs/ca.key", "certs/node-1/node.key", "admin.key", "new/ca.key", "ann.token"])
+def test_git_ignores_the_secrets_that_the_manual_makes(path: str) -> None:
+    patterns = GitIgnoreSpec.from_lines((PROJECT / ".gitignore").read_text().splitlines())
+
+    assert patterns.match_file(path)
 
 
 class TestDockerfile:
