@@ -260,6 +260,26 @@ def test_a_snapshot_is_installed_as_a_whole_or_not_at_all_wherever_the_power_goe
             return
 
 
+def test_a_kill_during_a_truncation_is_not_taken_for_a_loss() -> None:
+    """The flush marker must not keep the longer log's last index."""
+    last_indexes = set()
+    for step in range(20):
+        with mounted_disk(step) as disk:
+            log = opened()
+            run_sync(log.append([AppendRequest(entries=run(1, 9), hard_state=HardState(term=1, commit=2))]))
+            disk.start_process(Fault.KILL, step)
+            with suppress(StorageError):
+                run_sync(log.append([AppendRequest(entries=[entry(3, term=2)], hard_state=HardState(term=2))]))
+            ended(disk, log)
+            disk.start_process(Fault.NONE, 0)
+
+            log = opened()
+            last_indexes.add(log.last_index())
+            run_sync(log.close())
+
+    assert last_indexes == {3, 9}
+
+
 def test_limit_rolled_back_folder_is_detectable_only_by_its_epoch() -> None:
     """Rolling back all files gives a state that was once valid. The node's peers see an epoch that they already know."""
     with mounted_disk(1) as disk:

@@ -71,8 +71,8 @@ class Probe:
         self._node.watch.target = self._node.watch.target or Target(index, self._asked_s)
 
     def on_read_served(self, node: WatchedNode) -> None:
-        history = node.world.checker.read_histories.pop(self._context, None)  # None: it leads
-        if history is not None and not is_prefix(history, node.applied):
+        history = node.world.checker.read_histories.pop((self._context, node.raw.term), None)
+        if history is not None and not is_prefix(history[: self.index], node.applied):
             raise InvariantViolation(
                 f"node {node.id} answers a linearizable read from another history than its leader's"
             )
@@ -148,12 +148,12 @@ class HistoryChecker:
     """Takes the place of `InvariantChecker`."""
 
     def __init__(self) -> None:
-        self.read_histories: dict[bytes, list[Entry]] = {}
-        """By the context of a follower's read: the leader's log up to the read index."""
+        self.read_histories: dict[tuple[bytes, int], list[Entry]] = {}
+        """By the context of a follower's read, and the term: the leader's log up to the read index. A later leader may lack that."""
 
     def on_send(self, node: WatchedNode, message: Message) -> None:
         if message.type is MessageType.READ_INDEX_RESPONSE:
-            self.read_histories[message.entries[0].data] = node.read_log()[: message.index]
+            self.read_histories[message.entries[0].data, message.term] = node.read_log()[: message.index]
 
     def on_apply(self, node: WatchedNode, entry: Entry) -> None:
         node.applied.append(entry)
@@ -213,6 +213,9 @@ class DiskNemesis(Nemesis):
 class BadDiskWorld(World):
     """A cluster of three or five voters without clients; its entries come from the nemesis."""
 
+    storm_events = 20 * World.storm_events
+    """After a full disk a member may lack hundreds of entries, which some scenarios send one by one."""
+
     def __init__(self, seed: int, **options) -> None:
         super().__init__(seed, **options)
         size = self.rng.pick((3, 3, 5))
@@ -220,9 +223,10 @@ class BadDiskWorld(World):
         fault_names = (*FAULT_NAMES, *disk_faults)
         if self.rng.chance(0.15):  # no crash or election makes the stuck member forget its leader
             fault_names = ("burst", "fill_disk")
+        # Links keep their order, as in the product: otherwise catching up after a full disk takes too many events.
         self.scenario = replace(
             self.scenario, size=size, spares=0, starts_on_one_node=False, fault_names=fault_names, term_us=50_000,
-            clock_rate_min=1.0, clock_rate_max=1.0, is_apply_slow=False, uncommitted_bytes_max=10**9,
+            clock_rate_min=1.0, clock_rate_max=1.0, is_apply_slow=False, is_ordered=True, uncommitted_bytes_max=10**9,
         )  # fmt: skip
         self.duration_us = (20 if "fill_disk" in fault_names else 8) * SECOND_US
         self.ids, self.clients = tuple(range(1, size + 1)), []

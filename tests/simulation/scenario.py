@@ -93,7 +93,7 @@ class Scenario:
     shortening: float = 0.0
     """The probability that an append arrives with only its first entries, or with none."""
     term_us: int = 0
-    """After how long the floor of new terms rises by one; 0: there is none, as with a clock that was once far ahead."""
+    """After how long the floor of new terms rises by one; 0: there is none."""
 
     def build_raft_config(self, node_id: int, storage: Storage, rng: SeededRandom, *, applied: int) -> RaftConfig:
         """Return the configuration of a node's Raft core for this scenario."""

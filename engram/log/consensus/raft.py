@@ -30,6 +30,11 @@ __all__ = ["Raft", "RaftConfig", "Role"]
 
 _PAGE_BYTES = 1024 * 1024
 
+_TERM_LEAD_MAX = 60
+"""Quick elections, and clocks that differ a little, may leave the term this far above its floor."""
+
+_TERM_STEP_MAX = 4096
+
 _SENT_AFTER_APPEND = frozenset({MessageType.APPEND_RESPONSE, MessageType.VOTE_RESPONSE, MessageType.PRE_VOTE_RESPONSE})
 """Votes and acknowledgements: what they confirm must be on disk first."""
 
@@ -87,9 +92,13 @@ class Raft:
 
         A disk that was set back has forgotten its votes. With consecutive terms it could elect a second leader of a term, whose
         entries nobody could tell from those of the first. The floor has risen since, so the later leader gets a later term.
+        Where a wrong clock has left the terms far ahead of the floor, the floor sets the step, so that the two almost surely differ.
         """
-        is_alone = self.tracker.progress.keys() == {self.id}
-        return self.term + 1 if is_alone else max(self.term + 1, self.term_floor)
+        if self.tracker.progress.keys() == {self.id}:
+            return self.term + 1
+        if self.term > self.term_floor + _TERM_LEAD_MAX:
+            return self.term + 1 + self.term_floor % _TERM_STEP_MAX
+        return max(self.term + 1, self.term_floor)
 
     @property
     def is_promotable(self) -> bool:

@@ -62,3 +62,14 @@ def test_only_a_node_with_other_members_campaigns_from_the_floor(size: int, term
     cluster.elect(1)
 
     assert cluster[1].raw.term == term
+
+
+def test_after_a_clock_that_was_far_ahead_campaigns_of_different_times_get_different_terms() -> None:
+    raft = Cluster(3)[1].raft
+    raft.term, terms = 10**9, set()
+
+    for raft.term_floor in range(5000, 5100):
+        terms.add(raft.next_term)
+
+    assert len(terms) == 100
+    assert min(terms) > raft.term
