@@ -213,9 +213,6 @@ class DiskNemesis(Nemesis):
 class BadDiskWorld(World):
     """A cluster of three or five voters without clients; its entries come from the nemesis."""
 
-    storm_events = 20 * World.storm_events
-    """After a full disk a member may lack hundreds of entries, which some scenarios send one by one."""
-
     def __init__(self, seed: int, **options) -> None:
         super().__init__(seed, **options)
         size = self.rng.pick((3, 3, 5))
@@ -223,10 +220,11 @@ class BadDiskWorld(World):
         fault_names = (*FAULT_NAMES, *disk_faults)
         if self.rng.chance(0.15):  # no crash or election makes the stuck member forget its leader
             fault_names = ("burst", "fill_disk")
-        # Links keep their order, as in the product: otherwise catching up after a full disk takes too many events.
+        # As in the product, links keep their order, and appends arrive whole while a member catches up on hundreds of entries.
+        shortening = 0.0 if "fill_disk" in fault_names else self.scenario.shortening
         self.scenario = replace(
             self.scenario, size=size, spares=0, starts_on_one_node=False, fault_names=fault_names, term_us=50_000,
-            clock_rate_min=1.0, clock_rate_max=1.0, is_apply_slow=False, is_ordered=True, uncommitted_bytes_max=10**9,
+            clock_rate_min=1.0, clock_rate_max=1.0, is_apply_slow=False, is_ordered=True, shortening=shortening, uncommitted_bytes_max=10**9,
         )  # fmt: skip
         self.duration_us = (20 if "fill_disk" in fault_names else 8) * SECOND_US
         self.ids, self.clients = tuple(range(1, size + 1)), []
