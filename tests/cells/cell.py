@@ -7,6 +7,7 @@ import time
 from pathlib import Path
 from typing import Final
 
+import httpx2
 import jwt
 from cryptography.hazmat.primitives.asymmetric import ed25519
 
@@ -87,6 +88,18 @@ class Cell:
         for node in self.nodes:
             shutil.rmtree(node.data)
         self._run_command("restore", str(backup), "--data-dir", str(self.nodes[0].data))
+
+    def replace_disk(self, node: Node) -> None:
+        """Start a member again with an empty data folder, and wait until the leader has replaced it."""
+        node.end()
+        shutil.rmtree(node.data)
+        node.launch(self._node_environ(node))
+        wait_until(lambda: get_status(f"{node.url}/ready") == 200, f"{node.url} is ready again")
+
+    def describe_readiness(self) -> str:
+        """Return what the first node's `/ready` tells the operator."""
+        headers = {"Authorization": f"Bearer {self.operator_key}"}
+        return httpx2.get(f"{self.nodes[0].url}/ready", headers=headers, trust_env=False).text
 
     def verify(self) -> None:
         """Let each node compare its read models and LanceDB with its log."""

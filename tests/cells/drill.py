@@ -2,7 +2,7 @@
 
 Users are written to two clusters through nginx, and moved by commands that are killed at each step. Both clusters are backed up to S3
 by the chart's job, lose their disks, and are restored. After each part every user must be in one cell, unchanged. At the end DuckDB
-must find every message once in LanceDB's tables on S3.
+must find every message once in LanceDB's tables on S3. A user who is forgotten after a member has lost its disk must leave no word there.
 """
 
 import argparse
@@ -16,7 +16,7 @@ import threading
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 from typing import Any, Final
 
@@ -33,6 +33,8 @@ KILL_POINTS: Final = [(line, delay_s) for line in ("copying", "comparing", "dele
 """The line of progress after which a move is killed, and how much later."""
 
 MOVE_S_MAX: Final = 300.0
+
+FORGOTTEN_WORD: Final = "quetzalcoatlus"
 
 LARGE_USER_MESSAGES: Final = 1200
 """One line of an export each: enough for several parts of an import, so that a kill leaves half a copy."""
@@ -129,8 +131,15 @@ class Drill:
         for number in range(30):
             session.add(f"Lost {number}.")
         cell.restore(backup)
-        self.s3.rclone("purge", f":s3:{BUCKET}/{cell.lance_prefix}")
+        old_names = self.s3.list_folders_with_files(cell.lance_prefix)
+        old_tables = self._table_uris(cell)
         cell.start()
+        for uri in old_tables:
+            name = uri.rpartition("/")[2].removesuffix(".lance")
+            wait_until(lambda name=name: name in cell.describe_readiness(), f"/ready names {name}")
+        assert {*old_tables} <= {*self._table_uris(cell)}, "the tables of another cluster must stay"
+        for name in old_names:
+            self.s3.rclone("purge", f":s3:{BUCKET}/{cell.lance_prefix}/{name}")
         codes = []
         for _ in range(2):
             try:
@@ -139,6 +148,23 @@ class Drill:
                 codes.append(error.code)
         assert codes == ["foreign_index", "0"], codes
         report(f"cell {cell.name}: restored")
+
+    def forget_after_replacement(self, cell: Cell) -> None:
+        """Replace a member whose table has a user's words, and forget the user."""
+        client = self.clients[cell.name]
+        client.session("leaver's chat", user_id="leaver").add(f"My password is {FORGOTTEN_WORD}.")
+        cell.verify()  # a quiet node feeds LanceDB only when it is asked
+
+        def find_tables() -> set[str] | None:
+            with suppress(AssertionError):  # a node has deleted a file during the copy
+                return {path.partition("/")[0] for path in self.s3.find_files_with(cell.lance_prefix, FORGOTTEN_WORD)}
+            return None
+
+        wait_until(lambda: len(find_tables() or ()) == len(cell.nodes), "each member's table has the word")
+        cell.replace_disk(cell.nodes[-1])
+        client.user("leaver").forget()
+        wait_until(lambda: find_tables() == set(), "no object in the bucket has the word")
+        report(f"cell {cell.name}: a member is replaced, and no word of a forgotten user is in the bucket")
 
     def check_users(self) -> None:
         for name, client in self.clients.items():
@@ -172,7 +198,7 @@ class Drill:
                 return []
 
     def _table_uris(self, cell: Cell) -> list[str]:
-        names = (name.rstrip("/") for name in self.s3.list_names(cell.lance_prefix))
+        names = self.s3.list_folders_with_files(cell.lance_prefix)
         return [f"s3://{BUCKET}/{cell.lance_prefix}/{name}" for name in names if name.startswith("memories_")]
 
     def _expected_messages(self, cell: str) -> list[tuple[str, ...]]:
@@ -236,6 +262,8 @@ def main() -> None:
         for cell in drill.cells.values():
             drill.restore(cell, drill.back_up(cell))
         drill.check_users()
+        if arguments.nodes > 1:
+            drill.forget_after_replacement(drill.cells["a"])
         drill.check_tables()
         for cell in drill.cells.values():
             cell.verify()

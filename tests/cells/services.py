@@ -5,6 +5,7 @@ import json
 import os
 import signal
 import subprocess
+import tempfile
 import threading
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -107,6 +108,18 @@ class S3:
             **{name.replace("AWS_", "RCLONE_S3_"): value for name, value in CREDENTIALS.items()},
         }
         return check(run(["rclone", *arguments], environ, self._folder))
+
+    def find_files_with(self, prefix: str, text: str) -> list[str]:
+        """Return the objects below a prefix that have a text."""
+        with tempfile.TemporaryDirectory(dir=self._folder.parent) as copy:
+            self.rclone("copy", f":s3:{BUCKET}/{prefix}", copy)
+            files = (path for path in Path(copy).rglob("*") if path.is_file())
+            return [str(path.relative_to(copy)) for path in files if text.encode() in path.read_bytes()]
+
+    def list_folders_with_files(self, prefix: str) -> list[str]:
+        """SeaweedFS goes on listing a folder whose objects were deleted."""
+        paths = self.rclone("lsf", "--recursive", "--files-only", f":s3:{BUCKET}/{prefix}").split()
+        return sorted({path.partition("/")[0] for path in paths})
 
     def list_names(self, prefix: str) -> list[str]:
         return sorted(self.rclone("lsf", f":s3:{BUCKET}/{prefix}").split())
