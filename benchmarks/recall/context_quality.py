@@ -88,6 +88,9 @@ class InMemorySessionStore(PrimaryStore):
         ]
         self.row = _build_session_row(len(messages))
 
+    def resize_cache(self, cache_bytes_max: int) -> None:
+        """Do nothing: there is no cache."""
+
     async def conversation(self, session_id: str, tenant: str, limit: int) -> Recent | None:
         assert (session_id, tenant) == (self.row.session_id, self.row.tenant)
         return Recent(self.row, self._rows[-limit:], [])

@@ -112,7 +112,7 @@ class TableSweeper:
         Raises:
             LanceError, EngramError: LanceDB failed, or the members are unknown.
         """
-        _, foreign = await self._sort_tables(self._places.own)
+        _, foreign = await self._sort_tables(await self._run_in_thread(lambda: self._places.own))
         return foreign
 
     async def _try_place(self, sweep: Callable[[Place], Awaitable[None]], place: Place) -> bool:
