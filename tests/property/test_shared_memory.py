@@ -51,6 +51,7 @@ def dump(prompt: Prompt) -> str:
     return f"{prompt} {msgspec.to_builtins(prompt.context)}"
 
 
+@pytest.mark.timeout(400)  # it builds 400 prompts on a real node
 def test_what_is_erased_or_private_never_comes_and_a_replay_repeats_the_rest(tmp_path: Path) -> None:
     samples = []
     with ServerProcess(tmp_path, find_free_port()) as node, Engram(node.url) as engram:
