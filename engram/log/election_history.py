@@ -34,12 +34,19 @@ class ElectionHistory:
         self._clock = clock
         self._metrics = metrics
         self._leader_id = NO_NODE
+        self._changed_s = clock.monotonic_s()
+
+    @property
+    def leaderless_s(self) -> float:
+        """For how long no leader has been known; 0 while one is."""
+        return 0.0 if self._leader_id else self._clock.monotonic_s() - self._changed_s
 
     def record_leader_change(self, raft: Raft, commit_index: int, *, is_single_node: bool) -> None:
         """Record a change of the leader; the elections of a single node are not logged."""
         last_leader_id, self._leader_id = self._leader_id, raft.leader_id
         if raft.leader_id == last_leader_id:
             return
+        self._changed_s = self._clock.monotonic_s()
         # Neither the leader that a starting node finds is new, nor one that it hears again after a broken connection.
         is_new = bool(self.latest) and self.latest[-1].term != raft.term
         self._metrics.count_leader_change(raft.leader_id, is_new=is_new)

@@ -31,7 +31,7 @@ async def test_no_write_is_refused_while_the_leadership_moves(tmp_path: Path, fr
                 response = await send_request(
                     cluster.nodes[node_id].port, "POST", "/sessions/s1/messages", body, headers=headers, timeout_s=60
                 )
-                statuses[response and response.status] += 1
+                statuses[response and (response.status, response.body)] += 1
 
         async with asyncio.TaskGroup() as group:
             writers = {node_id: group.create_task(write(node_id)) for node_id in cluster.nodes}
@@ -43,4 +43,4 @@ async def test_no_write_is_refused_while_the_leadership_moves(tmp_path: Path, fr
             await cluster.nodes[leader_id].stop_now()
             writing_ids.clear()
 
-        assert set(statuses) == {204}, statuses
+        assert set(statuses) == {(204, b"")}, statuses
