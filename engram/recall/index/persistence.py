@@ -162,10 +162,9 @@ class IndexPersister:
         until_s = self._clock.monotonic_s() + self._interval_s
         while True:
             if self._is_log_idle():
-                applied_index = self._blobs.applied_index
                 message_count = (await self._blobs.counts()).messages
                 if message_count - known_count >= IMPORT_MESSAGES_MIN:
-                    self._import_end_index = applied_index
+                    self._import_end_index = self._blobs.applied_index
                     return message_count
                 known_count = min(known_count, message_count)
             left_s = until_s - self._clock.monotonic_s()

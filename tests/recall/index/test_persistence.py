@@ -118,7 +118,7 @@ async def test_after_an_import_no_round_is_awaited_and_a_search_indexes_nothing(
     memory, monkeypatch, is_running
 ) -> None:
     monkeypatch.setattr(persistence, "QUIET_S", 0.001)
-    sizes = {"short": 3, "half": IMPORT_MESSAGES_MIN // 2, "other half": IMPORT_MESSAGES_MIN // 2}
+    sizes = {"short": 3, "half": IMPORT_MESSAGES_MIN // 2, "other half": IMPORT_MESSAGES_MIN // 2 - 3}
 
     async def is_saved() -> bool:
         return {each: await memory.count_saved(each) for each in sizes} == sizes
