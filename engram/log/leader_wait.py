@@ -55,9 +55,9 @@ class LeaderWait:
 
     def _has_lost_majority(self) -> bool:
         """Whether this node gave up leading without a successor. It is probably cut off, and the others elect a leader."""
-        replica, elections = self._replica, self._replica.elections
-        has_led_term = bool(elections) and (elections[-1].term, elections[-1].leader_id) == (
-            replica.term,
-            replica.node_id,
-        )
-        return has_led_term and not replica.is_leader
+        replica = self._replica
+        elections = replica.elections
+        if replica.is_leader or not elections:
+            return False
+        last = elections[-1]
+        return last.term == replica.term and last.leader_id == replica.node_id

@@ -25,9 +25,8 @@ async def delete_if_damaged(config: Config) -> None:
     if not size_bytes:
         return
     if await asyncio.to_thread(running_file.was_copied, config.data_dir, config.log_path):
-        reason = (
-            "the data folder is a copy of one whose node had not stopped"  # SQLite cannot tell that rows are missing
-        )
+        # SQLite cannot tell that rows are missing.
+        reason = "the data folder is a copy of one whose node had not stopped"
     else:
         reason = await _find_damage(path) if size_bytes <= CHECK_BYTES_MAX else ""
     if reason:
@@ -45,10 +44,6 @@ def add_advice(error: FatalError, config: Config) -> FatalError:
 
 async def _find_damage(path: Path) -> str:
     try:
-        reader = await db_file.open_reader(path)
-        try:
-            return next(iter(await reader.run(run_quick_check)), "")
-        finally:
-            await reader.close()
+        return next(iter(await db_file.read_once(path, run_quick_check)), "")
     except CorruptionError as error:
         return str(error)

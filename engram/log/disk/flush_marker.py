@@ -1,8 +1,8 @@
 """A small file beside the log that records up to which position the log was durable; it stays correct after any crash.
 
 It shows that the last transaction in SQLite's write-ahead log is damaged (`wal`), and that a whole file is missing or older
-(`completeness`). The marker is written after each commit is durable, and is synced only before the log gets shorter, so it is never ahead
-of the durable log. After a killed process it is up to date; after a power cut it may be outdated or missing.
+(`completeness`). The marker is written after each commit is durable, and is synced only at a start and before the log gets
+shorter, so it is never ahead of the durable log. After a killed process it is up to date; after a power cut it may be outdated or missing.
 
 Everything here runs in the database's thread.
 """

@@ -71,7 +71,8 @@ class WalRecoveryCheck:
         self._path = path
         self._check_end = check_end
         self._marker: FlushMarker | None = None
-        self._has_file = self._is_end_checked = False
+        self._has_file = False
+        self._is_end_checked = False
         self.wal_end = WalEnd(None, 0)
 
     def inspect_files(self) -> None:
@@ -137,7 +138,8 @@ class WalRecoveryCheck:
     def _report_damage(self) -> None:
         # This raises first if another process has the log open: while that one writes, the file cannot be checked.
         last_index = try_read_database(self._path, lambda connection: rows.load_state(connection).last_index)
-        message, marker = f"{get_wal_path(self._path)}: {self.wal_end.damage}", self._marker
+        message = f"{get_wal_path(self._path)}: {self.wal_end.damage}"
+        marker = self._marker
         if last_index is None:
             raise CorruptionError(f"{message}. The rest of the log is damaged too")
         if marker is not None and marker.last_index <= last_index:

@@ -168,8 +168,11 @@ def _format_request_head(request: web.BaseRequest, age_ms: int | None) -> bytes:
     added = {_CLIENT: (request.remote or "").encode()}
     if age_ms is not None:
         added[AGE_HEADER.lower().encode()] = b"%d" % age_ms
-    dropped = {*_DROPPED_HEADERS, *added, *([b"expect"] if BODY_KEY in request else [])}
-    headers = [*((name, value) for name, value in request.raw_headers if name.lower() not in dropped), *added.items()]
+    dropped = {*_DROPPED_HEADERS, *added}
+    if BODY_KEY in request:  # the client has sent its body already
+        dropped.add(b"expect")
+    headers = [(name, value) for name, value in request.raw_headers if name.lower() not in dropped]
+    headers += added.items()
     target = request.raw_path.encode("utf-8", "surrogateescape")
     request_line = b"%s %s HTTP/1.1" % (request.method.encode(), target)
     return b"\r\n".join([request_line, *(b"%s: %s" % header for header in headers), b"", b""])

@@ -61,11 +61,12 @@ class RedisFeed:
         new_id: Callable[[], str],
         options: RedisOptions | None = None,
     ) -> None:
-        self._store, self._source = store, source
-        self._log_store = log_store
+        self._store = store
+        self._source = source
         self._ttl_s = ttl_s
         self._batches = BatchBuilder(source, log_store=log_store, window=store.window, ttl_s=ttl_s, clock=clock)
-        self._clock, self._observer = clock, observer
+        self._clock = clock
+        self._observer = observer
         self._new_id = new_id
         self._options = options or RedisOptions()
         self._changes = ChangedSessions()
@@ -251,7 +252,7 @@ class RedisFeed:
         They may have deleted text whose keys have expired, which no comparison can see.
         """
         state = RedisState(
-            store=self._log_store,
+            store=self._batches.log_store,
             epoch=self._new_id(),
             number=0,
             applied=0,
