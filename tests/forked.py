@@ -151,7 +151,7 @@ def get_fork_server() -> ForkServer:
 def can_fork(environ: Mapping[str, str]) -> bool:
     """Return whether a forked server would behave the same as a newly started one with this environment."""
     return (
-        hasattr(os, "pidfd_open")
+        sys.platform == "linux"
         and environ.get("PYTHONPATH") == str(PROJECT)
         and environ.keys() - BASE - SETTING_NAMES == {"PYTHONPATH"}
     )
