@@ -59,6 +59,7 @@ nav:
   - Concepts: concepts.md
   - Build:
       - chat.md
+      - changes.md
       - privacy.md
       - users.md
       - groups.md

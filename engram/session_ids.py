@@ -30,14 +30,19 @@ def parse_namespace_labels(session_id: str) -> tuple[str, ...] | None:
     return tuple(session_id.removeprefix(_NAMESPACE_PREFIX).split(INTERNAL_ID_MARK)[:-1])
 
 
-def home_session_id(user_id: str) -> str:
-    """Return the session id of a user's home. It is hashed, because the id of a session stays in the log after its deletion."""
-    return HOME_PREFIX + _hash_owner_id(user_id)
+def home_session_id(user_id: str, project: str | None = None) -> str:
+    """Return the id of a user's home, or of one project's. It is hashed, because the id of a session stays in the log after its deletion."""
+    return HOME_PREFIX + _hash_owner_id(user_id, project)
 
 
-def files_session_id(kind: Literal["user", "agent"], owner_id: str) -> str:
-    """Return the id of the session with the files of a user or an agent. It is hashed like that of a home."""
-    return _FILES_PREFIX + kind[0] + _hash_owner_id(owner_id)
+def files_session_id(kind: Literal["user", "agent"], owner_id: str, project: str | None = None) -> str:
+    """Return the id of the session with the files of a user, a user's project or an agent. It is hashed like that of a home."""
+    return _FILES_PREFIX + kind[0] + _hash_owner_id(owner_id, project)
+
+
+def get_general_session_id(session_id: str) -> str:
+    """Return the id of the general home or files, given that of a project's; any other id as it is."""
+    return session_id.partition("-")[0] if is_named_after_owner(session_id) else session_id
 
 
 def is_files_session(session_id: str) -> bool:
@@ -48,6 +53,16 @@ def is_files_session(session_id: str) -> bool:
 def is_home_session(session_id: str) -> bool:
     """Return whether a session is the home of a user."""
     return session_id.startswith(HOME_PREFIX)
+
+
+def is_named_after_owner(session_id: str) -> bool:
+    """Return whether a session is a home or has files. Its id is a hash of its owner, so it cannot get another."""
+    return is_home_session(session_id) or is_files_session(session_id)
+
+
+def is_forgotten_user_id(user_id: str) -> bool:
+    """Return whether an id is the placeholder of a user who was forgotten."""
+    return re.fullmatch(f"{INTERNAL_ID_MARK}[0-9a-f]{{32}}", user_id) is not None
 
 
 def is_default_session(session_id: str) -> bool:
@@ -72,5 +87,6 @@ def is_client_session(session_id: str) -> bool:
     return not session_id.startswith(INTERNAL_ID_MARK)
 
 
-def _hash_owner_id(owner_id: str) -> str:
-    return blake2b(owner_id.encode("utf-8", "surrogatepass"), digest_size=16).hexdigest()
+def _hash_owner_id(owner_id: str, project: str | None) -> str:
+    names = [owner_id] if project is None else [owner_id, owner_id + INTERNAL_ID_MARK + project]
+    return "-".join(blake2b(name.encode("utf-8", "surrogatepass"), digest_size=16).hexdigest() for name in names)

@@ -182,7 +182,7 @@ class TestPages:
         texts = [page.read_text(encoding="utf-8") for page in DOCS.glob("*.md")]
         written = [text for text in texts if not text.startswith(BANNER)]
 
-        assert len(written) <= 31
+        assert len(written) <= 32
         assert sum(map(count_prose_words, written)) <= 27_000
 
     @pytest.mark.parametrize("page", PAGES_OUTSIDE_SITE, ids=lambda page: page.relative_to(PROJECT).as_posix())

@@ -28,7 +28,7 @@ import type * as wire from "./wire.ts";
 
 const DEFAULT_URL = "http://127.0.0.1:3000";
 
-const OWNER_OPTIONS = [...OWNER_IDS, "metadata"];
+const OWNER_OPTIONS = [...OWNER_IDS, "metadata", "project", "recall"];
 
 export interface EngramOptions {
   /**
@@ -119,14 +119,21 @@ export class Engram {
   }
 
   /** Search all sessions of a user, an agent, or both; return the most relevant messages, or memories of the given `kinds`. */
-  async search(query: string, options: OwnerIds & SearchOptions = {}): Promise<MessageHits> {
-    options = checkOptions("engram.search", options, [...OWNER_IDS, "everybody", ...SEARCH_OPTIONS]);
+  async search(query: string, options: OwnerIds & { project?: string } & SearchOptions = {}): Promise<MessageHits> {
+    options = checkOptions("engram.search", options, [...OWNER_IDS, "project", "everybody", ...SEARCH_OPTIONS]);
     return toMessageHits(await this.#transport.request(buildSearchCall(routes.SEARCH_OF_OWNER, [], query, options)));
   }
 
   /** Return a context from all sessions of a user, an agent, or both, in at most `max_tokens`: for a new conversation. */
   async context(query?: string, options: OwnerContextOptions = {}): Promise<ContextResult> {
-    options = checkOptions("engram.context", options, [...OWNER_IDS, "without", "turns", "conversation", ...CONTEXT_OPTIONS]);
+    options = checkOptions("engram.context", options, [
+      ...OWNER_IDS,
+      "project",
+      "without",
+      "turns",
+      "conversation",
+      ...CONTEXT_OPTIONS,
+    ]);
     return addContextText(await this.#transport.request<wire.Context>(buildOwnerContextCall(query, options)));
   }
 
@@ -139,10 +146,10 @@ export class Engram {
   }
 
   /**
-   * Return the files of a user, or those that an agent has for all its users, without sending a request. With both ids only
+   * Return the files of a user or of a user's `project`, or those that an agent has for all its users, without sending a request. With both ids only
    * `search` works, and covers the files of both.
    */
-  files(owner: OwnerIds): Files {
+  files(owner: OwnerIds & { project?: string }): Files {
     return new Files(this.#transport, owner);
   }
 

@@ -4,7 +4,6 @@ import { CALL_OPTIONS } from "./arguments.ts";
 import { type ApiCall, type CallOptions, extractId } from "./call.ts";
 import { DeniedError } from "./errors.ts";
 import { isUuid, newId } from "./identifiers.ts";
-import type * as routes from "./routes.ts";
 import type { Transport } from "./transport.ts";
 import type * as wire from "./wire.ts";
 
@@ -16,15 +15,14 @@ export interface PinOptions extends CallOptions {
 
 export const PIN_OPTIONS: readonly string[] = ["id", "replaces", ...CALL_OPTIONS];
 
-/** Pin a fact to the session or user `owner`, and return its id. */
+/** Pin a fact to the session or user that `target` names, and return its id. */
 export async function pinFact(
   transport: Transport,
-  route: routes.Route,
-  owner: string,
+  target: ApiCall,
   body: object,
   { id = newId(), replaces, signal, timeoutMs }: PinOptions,
 ): Promise<string> {
-  const call = { route, pathParams: [owner], body: { ...body, id, replaces }, writtenIds: [id], signal, timeoutMs };
+  const call = { ...target, body: { ...body, id, replaces }, writtenIds: [id], signal, timeoutMs };
   const { headers } = await transport.requestWithOutcome(call);
   return decodeURIComponent(headers.get("Engram-Fact-Id") ?? id);
 }

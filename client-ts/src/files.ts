@@ -34,12 +34,13 @@ export interface FileSearchOptions extends CallOptions {
 /** The files of one owner: `user.files`, `engram.files({ agent_id })`. The node keeps their text, not the uploads. */
 export class Files {
   #transport: Transport;
-  #owner: OwnerIds;
+  #owner: OwnerIds & { project?: string };
 
-  constructor(transport: Transport, owner: OwnerIds) {
+  constructor(transport: Transport, owner: OwnerIds & { project?: string }) {
     this.#transport = transport;
-    this.#owner = pickOwnerIds(checkOptions("engram.files", owner, OWNER_IDS));
+    this.#owner = pickOwnerIds(checkOptions("engram.files", owner, [...OWNER_IDS, "project"]));
     if (!Object.keys(this.#owner).length) throw new InvalidError("files have an owner; pass { user_id } or { agent_id }");
+    if (owner.project !== undefined && owner.project !== null) this.#owner.project = owner.project;
     for (const [field, id] of Object.entries(this.#owner)) checkIdentifier(field, id);
   }
 

@@ -27,7 +27,10 @@ export async function forgetOtherKind(
 ): Promise<boolean> {
   if (hit.kind === "files") {
     const agentId = hit.source?.user_id ? undefined : hit.source?.agent_id;
-    const files = agentId ? `engram.files({ agent_id: ${formatValue(agentId)} })` : "user.files";
+    let files = agentId ? `engram.files({ agent_id: ${formatValue(agentId)} })` : "user.files";
+    if (hit.source?.project) {
+      files = `engram.files({ user_id: ${formatValue(hit.source.user_id)}, project: ${formatValue(hit.source.project)} })`;
+    }
     throw new InvalidError(`a passage cannot be erased alone; ${files}.forget(${formatValue(hit.file)}) erases the whole file`);
   }
   const id = extractId(hit);
@@ -51,7 +54,8 @@ export async function forgetOtherKind(
   }
   const factRoute = hit.session_id ? routes.UNPIN_FACT : routes.UNPIN_USER_FACT;
   const route = hit.kind === "notes" ? routes.FORGET_SESSION_NOTE : factRoute;
-  return await transport.delete({ ...options, route, pathParams: [holder, id], owner });
+  const query = { project: hit.session_id ? undefined : hit.source?.project };
+  return await transport.delete({ ...options, route, pathParams: [holder, id], query, owner });
 }
 
 /** Erase a statement with its repeats: they are one hit, and the next one would take its place. */

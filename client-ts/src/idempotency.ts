@@ -3,7 +3,7 @@
 import { newId } from "./identifiers.ts";
 import { DELETE_MESSAGES, REWIND, type Route } from "./routes.ts";
 
-const CHANGING_POST = /\/(rewind|mentions\/forget|knowledge|documents\/batch)$/;
+const CHANGING_POST = /\/(rewind|mentions\/forget|knowledge|documents\/batch|merge)$/;
 
 /**
  * Return a function that builds these headers for each attempt, given the age of the call. A call that can erase or replace something

@@ -12,6 +12,7 @@
  */
 
 export type { AsOf, CallOptions, OwnerIds, Time } from "./call.ts";
+export type { MessageUpdate, SessionUpdate } from "./changes.ts";
 export { Engram, type EngramOptions } from "./client.ts";
 export { Documents, type DocumentSearchOptions, type Operation, type PutOptions } from "./documents.ts";
 export type { Drafted, MessageReference, Role } from "./message_batches.ts";

@@ -24,6 +24,7 @@ export const LOOK_UP_OPTIONS: readonly string[] = [
     read: true,
     offset: true,
     agent_id: true,
+    project: true,
     other_agent_ids: true,
     shared: true,
     max_tokens: true,

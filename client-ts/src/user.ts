@@ -44,9 +44,16 @@ import type * as wire from "./wire.ts";
 /** The idle timeout of an export. */
 const IDLE_TIMEOUT_MS = 60_000;
 
+const SESSION_ATTRIBUTES = ["metadata", "project", "recall"] as const;
+
 /** Chooses among a user's default sessions: each agent has its own. */
 interface AgentOption {
   agent_id?: string;
+}
+
+/** Chooses one of a user's projects. */
+interface ProjectOption {
+  project?: string;
 }
 
 export type UserContextOptions = Omit<OwnerContextOptions, "user_id">;
@@ -79,19 +86,20 @@ export class User {
    * the agent that the key is limited to. Its id on the node is in `view()`.
    */
   session(id?: string, owner: Omit<wire.Owner, "user_id"> = {}): Session {
-    owner = checkOptions("user.session", owner, ["agent_id", "metadata"]);
+    owner = checkOptions("user.session", owner, ["agent_id", ...SESSION_ATTRIBUTES]);
     if (id !== undefined) return new Session(this.#transport, id, { ...owner, user_id: this.id });
-    if (owner.metadata) throw new InvalidError("the default session takes no metadata; pass a session id with it");
+    const attribute = SESSION_ATTRIBUTES.find((name) => (owner[name] ?? undefined) !== undefined);
+    if (attribute) throw new InvalidError(`the default session takes no ${attribute}; pass a session id with it`);
     return new Session(this.#transport, defaultSessionId(this.id, owner.agent_id), { ...owner, user_id: this.id }, true);
   }
 
   /**
-   * The user's sessions, or those with `agent_id`, the one with the latest message first; none for an unknown user. Each has its `title`
+   * The user's sessions, or those with `agent_id` or in `project`, the one with the latest message first; none for an unknown user. Each has its `title`
    * and its `last` message, for a list of chats. One that gets a message meanwhile is missing from later pages.
    */
-  sessions(options: AgentOption & CallOptions = {}): Pages<wire.SessionView> {
-    const { agent_id, ...others } = checkOptions("user.sessions", options, ["agent_id", ...CALL_OPTIONS]);
-    const query = { user_id: this.id, agent_id, order: "active", preview: true };
+  sessions(options: AgentOption & ProjectOption & CallOptions = {}): Pages<wire.SessionView> {
+    const { agent_id, project, ...others } = checkOptions("user.sessions", options, ["agent_id", "project", ...CALL_OPTIONS]);
+    const query = { user_id: this.id, agent_id, project, order: "active", preview: true };
     return new Pages(
       this.#transport,
       { ...others, route: routes.LIST_SESSIONS, query },
@@ -126,17 +134,21 @@ export class User {
     return await this.session(undefined, { agent_id }).rewind(to, others);
   }
 
-  /** Store a file, so that the user's contexts have its relevant passages. It is the same as `user.files.add`. */
-  async addFile(name: string, content: FileContent, options: FileAddOptions = {}): Promise<wire.FileStored> {
-    return await this.files.add(name, content, options);
+  /** Store a file, so that the user's chats, or those of a `project`, have its relevant passages. The rest is as in `user.files.add`. */
+  async addFile(name: string, content: FileContent, options: FileAddOptions & ProjectOption = {}): Promise<wire.FileStored> {
+    const { project, ...others } = checkOptions("user.addFile", options, ["project", "replaces", ...CALL_OPTIONS]);
+    return await new Files(this.#transport, { user_id: this.id, project }).add(name, content, others);
   }
 
   /**
    * Return the most relevant messages of all the user's sessions, or memories of the given `kinds`, best first; none for an
    * unknown user. Hits may be about something else: to forget a subject, use `user.mentions`.
    */
-  async search(query: string, options: SearchOptions & { agent_id?: string } = {}): Promise<MessageHits> {
-    const ownerOptions = { ...checkOptions("user.search", options, ["agent_id", ...SEARCH_OPTIONS]), user_id: this.id };
+  async search(query: string, options: SearchOptions & AgentOption & ProjectOption = {}): Promise<MessageHits> {
+    const ownerOptions = {
+      ...checkOptions("user.search", options, ["agent_id", "project", ...SEARCH_OPTIONS]),
+      user_id: this.id,
+    };
     return toMessageHits(await this.#transport.request(buildSearchCall(routes.SEARCH_OF_OWNER, [], query, ownerOptions)));
   }
 
@@ -145,7 +157,14 @@ export class User {
    * user's sessions. `user.prompt()` also has the running conversation.
    */
   async context(query?: string, options: UserContextOptions = {}): Promise<ContextResult> {
-    options = checkOptions("user.context", options, ["agent_id", "without", "turns", "conversation", ...CONTEXT_OPTIONS]);
+    options = checkOptions("user.context", options, [
+      "agent_id",
+      "project",
+      "without",
+      "turns",
+      "conversation",
+      ...CONTEXT_OPTIONS,
+    ]);
     const call = buildOwnerContextCall(query, { ...options, user_id: this.id });
     return addContextText(await this.#transport.request<wire.Context>(call));
   }
@@ -189,24 +208,29 @@ export class User {
     return await this.#transport.request({ ...options, route: routes.GET_USER_DIFFERENCE, pathParams: [this.id], query });
   }
 
-  /** Put a fact into every context of the user's sessions, and return its id. The same text again is the same fact. */
-  async pin(fact: string, options: PinOptions = {}): Promise<string> {
-    options = checkOptions("user.pin", options, PIN_OPTIONS);
-    return await pinFact(this.#transport, routes.PIN_USER_FACT, this.id, { fact }, options);
+  /** Put a fact into every context of the user's sessions, or of those in a `project`, and return its id. The same text again is the same fact. */
+  async pin(fact: string, options: PinOptions & ProjectOption = {}): Promise<string> {
+    const { project, ...others } = checkOptions("user.pin", options, ["project", ...PIN_OPTIONS]);
+    return await pinFact(
+      this.#transport,
+      { route: routes.PIN_USER_FACT, pathParams: [this.id], query: { project } },
+      { fact },
+      others,
+    );
   }
 
   /** Erase a fact of the user, given as an id, a text or a result of `facts`; return whether it existed. */
-  async unpin(fact: string | wire.FactView, options: CallOptions = {}): Promise<boolean> {
-    options = checkOptions("user.unpin", options);
-    const call = { ...options, route: routes.UNPIN_USER_FACT, pathParams: [this.id] };
+  async unpin(fact: string | wire.FactView, options: ProjectOption & CallOptions = {}): Promise<boolean> {
+    const { project, ...others } = checkOptions("user.unpin", options, ["project", ...CALL_OPTIONS]);
+    const call = { ...others, route: routes.UNPIN_USER_FACT, pathParams: [this.id], query: { project } };
     return await unpinFact(this.#transport, call, fact, () => this.facts(options));
   }
 
-  /** Return the facts of the user in the order of pinning, without those of single sessions. */
-  async facts(options: { as_of?: AsOf } & CallOptions = {}): Promise<wire.FactView[]> {
-    options = checkOptions("user.facts", options, ["as_of", ...CALL_OPTIONS]);
-    const { as_of, ...rest } = options;
-    const call = { ...rest, route: routes.LIST_USER_FACTS, pathParams: [this.id], query: { as_of } };
+  /** Return the general facts of the user, or those of a `project`, in the order of pinning, without those of single sessions. */
+  async facts(options: { as_of?: AsOf } & ProjectOption & CallOptions = {}): Promise<wire.FactView[]> {
+    options = checkOptions("user.facts", options, ["as_of", "project", ...CALL_OPTIONS]);
+    const { as_of, project, ...rest } = options;
+    const call = { ...rest, route: routes.LIST_USER_FACTS, pathParams: [this.id], query: { as_of, project } };
     return (await this.#transport.request<wire.FactList>(call)).facts;
   }
 
@@ -240,6 +264,20 @@ export class User {
     } finally {
       stream.close();
     }
+  }
+
+  /**
+   * Take over the sessions, documents, facts and files of another user, such as a guest who has signed up. Their ids stay. The other
+   * user is gone afterwards, with that user's keys. Of an unknown user nothing is taken over.
+   */
+  async merge(otherUserId: string, options: CallOptions = {}): Promise<wire.MergeDone> {
+    const body = { from: checkIdentifier("otherUserId", otherUserId) };
+    return await this.#transport.request({
+      ...checkOptions("user.merge", options),
+      route: routes.MERGE_USER,
+      pathParams: [this.id],
+      body,
+    });
   }
 
   /**

@@ -175,6 +175,13 @@ export interface NewSession {
   user_id?: string | null;
   /** Your own labels: texts, numbers, booleans, null, or lists of the first three; at most 64 keys and 16 KiB. */
   metadata?: Record<string, string | number | boolean | Array<unknown> | null> | null;
+  /**
+   * The project of the chat. It recalls the chats, facts and files of that project, and the user's general facts and
+   * files.
+   */
+  project?: string | null;
+  /** False: other chats recall nothing of it, and nothing is learned from it. It stays listed and searchable. */
+  recall?: boolean | null;
 }
 
 /** The session's id; with `Prefer: return=representation` all of a `SessionView`. */
@@ -186,6 +193,12 @@ export interface SessionMade {
   user_id?: string | null;
   /** The client's labels. */
   metadata?: Record<string, string | number | boolean | Array<unknown> | null>;
+  /** The project of the chat. */
+  project?: string | null;
+  /** False: other chats recall nothing of it, and nothing is learned from it. It stays listed and searchable. */
+  recall?: boolean;
+  /** For `If-Match`: log index of the last change of its metadata, project, `recall` or owner. */
+  version?: number;
   /** Whether the shared knowledge may use the session. */
   visibility?: "Private" | "Shared";
   /** When it was created. */
@@ -223,6 +236,12 @@ export interface SessionView {
   user_id: string | null;
   /** The client's labels. */
   metadata: Record<string, string | number | boolean | Array<unknown> | null>;
+  /** The project of the chat. */
+  project: string | null;
+  /** False: other chats recall nothing of it, and nothing is learned from it. It stays listed and searchable. */
+  recall: boolean;
+  /** For `If-Match`: log index of the last change of its metadata, project, `recall` or owner. */
+  version: number;
   /** Whether the shared knowledge may use the session. */
   visibility: "Private" | "Shared";
   /** When it was created. */
@@ -387,8 +406,8 @@ export interface NewMessage {
 
 /**
  * The attributes of the session, if this write creates it. An existing session keeps its attributes; another
- * `user_id` or `agent_id` than its own is 409 `session_conflict`, and nothing is written. An omitted one is not
- * compared.
+ * `user_id`, `agent_id`, `project` or `recall` than its own is 409 `session_conflict`, and nothing is written. An
+ * omitted one is not compared.
  */
 export interface Owner {
   /** The user who owns the session. */
@@ -397,6 +416,13 @@ export interface Owner {
   agent_id?: string | null;
   /** Your own labels: texts, numbers, booleans, null, or lists of the first three; at most 64 keys and 16 KiB. */
   metadata?: Record<string, string | number | boolean | Array<unknown> | null> | null;
+  /**
+   * The project of the chat. It recalls the chats, facts and files of that project, and the user's general facts and
+   * files.
+   */
+  project?: string | null;
+  /** False: other chats recall nothing of it, and nothing is learned from it. It stays listed and searchable. */
+  recall?: boolean | null;
 }
 
 /**
@@ -470,7 +496,7 @@ export interface MessageView {
   content: string;
   /** The speaker. */
   name: string | null;
-  /** The client's time, else `created_at`. */
+  /** The client's time with its offset from UTC, else `created_at`. */
   timestamp: string;
   /** When it was stored. */
   created_at: string;
@@ -490,6 +516,10 @@ export interface MessageView {
   original?: unknown;
   /** The app marked it as private, or it repeats or replaces a private message. */
   private?: boolean;
+  /** False: no question recalls it. */
+  recall?: boolean;
+  /** For `If-Match`: log index of its last edit, else its `index`. */
+  version: number;
   /** The id of the message that it answers, which may be unknown or erased. */
   reply_to?: string | null;
   /** With include=exchange. */
@@ -533,6 +563,61 @@ export interface RewindDone {
   messages: Array<Written>;
 }
 
+/**
+ * What to change of a session, as a JSON merge patch: omitted fields stay, and null removes a label or the
+ * project.
+ */
+export interface SessionChange {
+  /** Labels to set or remove; `title` is the chat's title. */
+  metadata?: Record<string, string | number | boolean | Array<unknown> | null> | null;
+  /** The project to move the chat to. */
+  project?: string | null;
+  /** False: other chats recall nothing of it, and nothing is learned from it. It stays listed and searchable. */
+  recall?: boolean;
+  /** The new owner, without any other field; it needs a key with `forget` that reaches all users. */
+  user_id?: string;
+}
+
+/** What to change of a message, as a JSON merge patch: omitted fields stay, and null removes a label or the data. */
+export interface MessageChange {
+  /** The new text, beside which pictures, files and tool calls stay; or all parts, as a chat API has them. */
+  content?: string | Array<Record<string, unknown>>;
+  /** Labels to set or remove. */
+  metadata?: Record<string, string | number | boolean | Array<unknown> | null> | null;
+  /** The JSON that replaces the attached one. */
+  data?: unknown;
+  /** True: the message and its replies are recalled only when they are clearly asked for. */
+  private?: boolean;
+  /** False: the message and its replies stay in their chat, but no question recalls them. */
+  recall?: boolean;
+}
+
+/** The user whose memory is taken over. */
+export interface Merge {
+  /** That user, such as a guest who has signed up. */
+  from: string;
+}
+
+/** What a user has taken over. */
+export interface MergeDone {
+  /** The number of sessions that were moved. */
+  sessions: number;
+  /** The files that got another name, since the user had a different file under theirs. */
+  renamed_files: Array<RenamedFile>;
+  /** Ids of the keys that were revoked: they were for the other user only. */
+  keys: Array<string>;
+}
+
+/** A file that a merge has renamed. */
+export interface RenamedFile {
+  /** Its name before. */
+  old_name: string;
+  /** Its name now. */
+  name: string;
+  /** The project that it belongs to. */
+  project: string | null;
+}
+
 /** What changed after one log index, up to another. */
 export interface DifferenceView {
   session_id: string;
@@ -546,6 +631,10 @@ export interface DifferenceView {
   to_at: string | null;
   /** New messages, except those deleted since. */
   added: Array<MessageView>;
+  /** Earlier messages that were edited, as they are now. */
+  edited: Array<MessageView>;
+  /** The session as it is now, if its metadata, project, `recall` or owner last changed in between. */
+  updated: SessionView | null;
   /** Deleted messages. */
   deleted: Array<Gone>;
   /** Messages that got vectors. */
@@ -801,6 +890,8 @@ export interface Item {
   user_id?: string | null;
   /** For a passage: the agent that has the file. */
   agent_id?: string | null;
+  /** For a passage: the project that has the file. */
+  project?: string | null;
   /** True: a memory or passage that may be unrelated, and is shown because the budget had room, or as a `plea`. */
   guess?: boolean;
   /** True: a secret or a code in it is shown as `[hidden]`. */
@@ -1045,12 +1136,15 @@ export interface SessionContextBody {
    */
   files?: "always" | "off" | "relevant" | null;
   /**
+   * `off`: the conversation alone, without other chats, the user's facts, notes, files and shared memories.
    * `strict`: only memories that are clearly related. `broad` adds the next best as guesses, until the memories have
    * 2 000 tokens, and `full` until the budget is spent. A prompt has all earlier messages if they fit: with `broad`,
    * up to 6 000 tokens. There are no guesses with `long_term_top_k`, `similarity_threshold` or `turns`. Default:
    * `ENGRAM_RECALL_MODE`.
    */
-  recall?: "broad" | "full" | "strict" | null;
+  recall?: "broad" | "full" | "off" | "strict" | null;
+  /** The project of a chat that has not begun. A session has its own. */
+  project?: string | null;
   /** Like `long_term_top_k`, but guesses are still added. It takes one or the other. */
   max_matches?: number | null;
   /** Instead of `format`: adds `arguments` for an API. */
@@ -1136,12 +1230,15 @@ export interface PromptBody {
    */
   files?: "always" | "off" | "relevant" | null;
   /**
+   * `off`: the conversation alone, without other chats, the user's facts, notes, files and shared memories.
    * `strict`: only memories that are clearly related. `broad` adds the next best as guesses, until the memories have
    * 2 000 tokens, and `full` until the budget is spent. A prompt has all earlier messages if they fit: with `broad`,
    * up to 6 000 tokens. There are no guesses with `long_term_top_k`, `similarity_threshold` or `turns`. Default:
    * `ENGRAM_RECALL_MODE`.
    */
-  recall?: "broad" | "full" | "strict" | null;
+  recall?: "broad" | "full" | "off" | "strict" | null;
+  /** The project of a chat that has not begun. A session has its own. */
+  project?: string | null;
   /** Like `long_term_top_k`, but guesses are still added. It takes one or the other. */
   max_matches?: number | null;
   /** Of a prompt: the app's words, if not stored. */
@@ -1216,12 +1313,15 @@ export interface ContextBody {
    */
   files?: "always" | "off" | "relevant" | null;
   /**
+   * `off`: the conversation alone, without other chats, the user's facts, notes, files and shared memories.
    * `strict`: only memories that are clearly related. `broad` adds the next best as guesses, until the memories have
    * 2 000 tokens, and `full` until the budget is spent. A prompt has all earlier messages if they fit: with `broad`,
    * up to 6 000 tokens. There are no guesses with `long_term_top_k`, `similarity_threshold` or `turns`. Default:
    * `ENGRAM_RECALL_MODE`.
    */
-  recall?: "broad" | "full" | "strict" | null;
+  recall?: "broad" | "full" | "off" | "strict" | null;
+  /** The project of a chat that has not begun. A session has its own. */
+  project?: string | null;
   /** Like `long_term_top_k`, but guesses are still added. It takes one or the other. */
   max_matches?: number | null;
   /** Instead of `format`: adds `arguments` for an API. */
@@ -1315,6 +1415,8 @@ export interface LookUpBody {
   offset?: number | null;
   /** Only the sessions with this agent; also its files. */
   agent_id?: string | null;
+  /** The project of the chat that asks. Default: none. */
+  project?: string | null;
   /** With `user_id` and `agent_id`: also the sessions with these agents. */
   other_agent_ids?: Array<string> | null;
   /**
@@ -1326,8 +1428,8 @@ export interface LookUpBody {
   max_tokens?: number | null;
   /** The most matches and guesses. Each comes with the messages that it needs. */
   limit?: number | null;
-  /** `strict`: no guesses. Default: `ENGRAM_RECALL_MODE`. */
-  recall?: "broad" | "full" | "strict" | null;
+  /** `off`: nothing is found. `strict`: no guesses. Default: `ENGRAM_RECALL_MODE`. */
+  recall?: "broad" | "full" | "off" | "strict" | null;
   /** Only with `always` are private messages found. */
   private?: "always" | "never" | "when_asked" | null;
   /** `off`: files are not searched. */
@@ -1393,6 +1495,11 @@ export interface OwnersQuery {
   kinds?: Array<"facts" | "files" | "messages" | "notes" | "statements"> | null;
   /** True: also finds statements that are not true at `now`, and notes that were replaced. */
   history?: boolean | null;
+  /**
+   * Only the chats of this project, with its facts and files and the general ones; default: all chats, and the
+   * general facts and files.
+   */
+  project?: string | null;
   /** Only sessions of this user. */
   user_id?: string | null;
   /** Only sessions of this agent. */
@@ -1519,6 +1626,8 @@ export interface HitSource {
   user_id?: string | null;
   /** The agent of its session or file. */
   agent_id?: string | null;
+  /** The project that it belongs to. */
+  project?: string | null;
   /** The session of that message; without one, the hit's own. */
   session_id?: string | null;
   /** The message that it is, or that a note or a statement was taken from. */
@@ -1567,6 +1676,8 @@ export interface FilesQuery {
   user_id?: string | null;
   /** The files of this agent. */
   agent_id?: string | null;
+  /** Also the files of this project of the user. */
+  project?: string | null;
   /** The most results. */
   top_k?: number | null;
   /** True: explains the rank of each hit. */
@@ -1630,7 +1741,7 @@ export interface EventView {
   /** Its index among the events of the entry. */
   position: number;
   /** What happened. */
-  type: "FactPinned" | "FactUnpinned" | "MessageAppended" | "MessageDeleted" | "MessageEmbedded" | "MessagesSummarized" | "RecordDeleted" | "RecordPut" | "SessionCreated" | "SessionDeleted" | "SessionExpired" | "UserForgotten" | "VisibilityChanged" | "WorkAbandoned";
+  type: "FactPinned" | "FactUnpinned" | "MessageAppended" | "MessageDeleted" | "MessageEdited" | "MessageEmbedded" | "MessagesSummarized" | "OwnerChanged" | "RecordDeleted" | "RecordPut" | "SessionChanged" | "SessionCreated" | "SessionDeleted" | "SessionExpired" | "UserForgotten" | "VisibilityChanged" | "WorkAbandoned";
   /** When it happened, by the leader's clock. */
   at: string;
   /** Empty: the event is about a `namespace` of documents, or about a user's own data. */
@@ -1643,6 +1754,8 @@ export interface EventView {
   agent_id?: string;
   /** The user who owns the session or the data. */
   user_id?: string;
+  /** The project of the session or the data. */
+  project?: string;
   /** The message that it is about. */
   message_id?: string;
   /** The fact that it is about. */
@@ -1671,7 +1784,11 @@ export interface EventView {
   utc_offset_min?: number;
   /** The message is marked as private. */
   private?: boolean;
-  /** Entry of the message, or of the last one that was summarized; 0: this one. */
+  /** False: the message or session is not recalled. */
+  recall?: boolean;
+  /** The content is erased, since a later edit has replaced it. */
+  blank?: boolean;
+  /** Version of the message, or the latest of those that were summarized; 0: this one. */
   source_index?: number;
   /** The model that made the vectors or the summary. */
   model?: string;
@@ -1705,7 +1822,7 @@ export interface EventView {
   expected_index?: number;
   /** The last entry that changed a session which expired. */
   last_index?: number;
-  /** A hash of the id of a forgotten user. */
+  /** A hash of the id of a forgotten user, or of a former owner. */
   user_digest?: string;
 }
 
@@ -2138,6 +2255,8 @@ export interface FoundFact {
   user_id: string | null;
   /** The agent of its session. */
   agent_id: string | null;
+  /** The project that it belongs to. */
+  project: string | null;
 }
 
 /** A fact to pin. */

@@ -24,6 +24,8 @@ for (const field of ["user_id", "agent_id"]) {
       () => bobs.unpin(fact),
       () => bobs.diff(0),
       () => bobs.setVisibility("Shared"),
+      () => bobs.update({ title: "Mine" }),
+      () => bobs.updateMessage(message, "Mine."),
       () => bobs.knowledge.ask(),
       () => bobs.knowledge.forget(statement),
       () => bobs.graph.related("boats"),

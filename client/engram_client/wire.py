@@ -213,6 +213,11 @@ class NewSession(Result, frozen=True, kw_only=True, omit_defaults=True):
     """The user who owns the session."""
     metadata: dict[str, str | int | float | bool | list[str | int | float | bool] | None] | None = None
     """Your own labels: texts, numbers, booleans, null, or lists of the first three; at most 64 keys and 16 KiB."""
+    project: str | None = None
+    """The project of the chat. It recalls the chats, facts and files of that project, and the user's general facts and
+    files."""
+    recall: bool | None = None
+    """False: other chats recall nothing of it, and nothing is learned from it. It stays listed and searchable."""
 
 
 class SessionMade(Result, frozen=True, kw_only=True, omit_defaults=True):
@@ -225,6 +230,12 @@ class SessionMade(Result, frozen=True, kw_only=True, omit_defaults=True):
     """The user who owns the session."""
     metadata: dict[str, str | int | float | bool | list[str | int | float | bool] | None] | None = None
     """The client's labels."""
+    project: str | None = None
+    """The project of the chat."""
+    recall: bool | None = None
+    """False: other chats recall nothing of it, and nothing is learned from it. It stays listed and searchable."""
+    version: int | None = None
+    """For `If-Match`: log index of the last change of its metadata, project, `recall` or owner."""
     visibility: Visibility | None = None
     """Whether the shared knowledge may use the session."""
     created_at: str | None = None
@@ -259,6 +270,12 @@ class SessionView(Result, frozen=True, kw_only=True, omit_defaults=True):
     """The user who owns the session."""
     metadata: dict[str, str | int | float | bool | list[str | int | float | bool] | None] = {}
     """The client's labels."""
+    project: str | None = None
+    """The project of the chat."""
+    recall: bool
+    """False: other chats recall nothing of it, and nothing is learned from it. It stays listed and searchable."""
+    version: int
+    """For `If-Match`: log index of the last change of its metadata, project, `recall` or owner."""
     visibility: Visibility
     """Whether the shared knowledge may use the session."""
     created_at: str
@@ -422,8 +439,8 @@ class NewMessage(Result, frozen=True, kw_only=True, omit_defaults=True):
 class SessionIfNew(Result, frozen=True, kw_only=True, omit_defaults=True):
     """The attributes of the session, if this write creates it.
 
-    An existing session keeps its attributes; another `user_id` or `agent_id` than its own is 409 `session_conflict`,
-    and nothing is written. An omitted one is not compared.
+    An existing session keeps its attributes; another `user_id`, `agent_id`, `project` or `recall` than its own is 409
+    `session_conflict`, and nothing is written. An omitted one is not compared.
     """
 
     user_id: str | None = None
@@ -432,6 +449,11 @@ class SessionIfNew(Result, frozen=True, kw_only=True, omit_defaults=True):
     """The agent that owns the session."""
     metadata: dict[str, str | int | float | bool | list[str | int | float | bool] | None] | None = None
     """Your own labels: texts, numbers, booleans, null, or lists of the first three; at most 64 keys and 16 KiB."""
+    project: str | None = None
+    """The project of the chat. It recalls the chats, facts and files of that project, and the user's general facts and
+    files."""
+    recall: bool | None = None
+    """False: other chats recall nothing of it, and nothing is learned from it. It stays listed and searchable."""
 
 
 class ChatMessage(Result, frozen=True, kw_only=True, omit_defaults=True):
@@ -505,7 +527,7 @@ class MessageView(Result, frozen=True, kw_only=True, omit_defaults=True):
     name: str | None = None
     """The speaker."""
     timestamp: str
-    """The client's time, else `created_at`."""
+    """The client's time with its offset from UTC, else `created_at`."""
     created_at: str
     """When it was stored."""
     tokens: int
@@ -522,6 +544,10 @@ class MessageView(Result, frozen=True, kw_only=True, omit_defaults=True):
     `timestamp`, `metadata`, `data` and `private`."""
     private: bool = False
     """The app marked it as private, or it repeats or replaces a private message."""
+    recall: bool = True
+    """False: no question recalls it."""
+    version: int
+    """For `If-Match`: log index of its last edit, else its `index`."""
     reply_to: str | None = None
     """The id of the message that it answers, which may be unknown or erased."""
     exchange: "ExchangeView | None" = None
@@ -567,6 +593,63 @@ class RewindDone(Result, frozen=True, kw_only=True, omit_defaults=True):
     """One result per message of `replacement`."""
 
 
+class SessionChange(Result, frozen=True, kw_only=True, omit_defaults=True):
+    """What to change of a session, as a JSON merge patch: omitted fields stay, and null removes a label or the project."""
+
+    metadata: dict[str, str | int | float | bool | list[str | int | float | bool] | None] | None = None
+    """Labels to set or remove; `title` is the chat's title."""
+    project: str | None = None
+    """The project to move the chat to."""
+    recall: bool | None = None
+    """False: other chats recall nothing of it, and nothing is learned from it. It stays listed and searchable."""
+    user_id: str | None = None
+    """The new owner, without any other field; it needs a key with `forget` that reaches all users."""
+
+
+class MessageChange(Result, frozen=True, kw_only=True, omit_defaults=True):
+    """What to change of a message, as a JSON merge patch: omitted fields stay, and null removes a label or the data."""
+
+    content: str | list[dict[str, Any]] | None = None
+    """The new text, beside which pictures, files and tool calls stay; or all parts, as a chat API has them."""
+    metadata: dict[str, str | int | float | bool | list[str | int | float | bool] | None] | None = None
+    """Labels to set or remove."""
+    data: Any = None
+    """The JSON that replaces the attached one."""
+    private: bool | None = None
+    """True: the message and its replies are recalled only when they are clearly asked for."""
+    recall: bool | None = None
+    """False: the message and its replies stay in their chat, but no question recalls them."""
+
+
+class Merge(Result, frozen=True, kw_only=True, omit_defaults=True):
+    """The user whose memory is taken over."""
+
+    from_: str = field(name="from")
+    """That user, such as a guest who has signed up."""
+
+
+class MergeDone(Result, frozen=True, kw_only=True, omit_defaults=True):
+    """What a user has taken over."""
+
+    sessions: int
+    """The number of sessions that were moved."""
+    renamed_files: "list[RenamedFile]" = []
+    """The files that got another name, since the user had a different file under theirs."""
+    keys: list[str] = []
+    """Ids of the keys that were revoked: they were for the other user only."""
+
+
+class RenamedFile(Result, frozen=True, kw_only=True, omit_defaults=True):
+    """A file that a merge has renamed."""
+
+    old_name: str
+    """Its name before."""
+    name: str
+    """Its name now."""
+    project: str | None = None
+    """The project that it belongs to."""
+
+
 class DifferenceView(Result, frozen=True, kw_only=True, omit_defaults=True):
     """What changed after one log index, up to another."""
 
@@ -581,6 +664,10 @@ class DifferenceView(Result, frozen=True, kw_only=True, omit_defaults=True):
     """The time of `to_index`."""
     added: "list[MessageView]" = []
     """New messages, except those deleted since."""
+    edited: "list[MessageView]" = []
+    """Earlier messages that were edited, as they are now."""
+    updated: "SessionView | None" = None
+    """The session as it is now, if its metadata, project, `recall` or owner last changed in between."""
     deleted: "list[Gone]" = []
     """Deleted messages."""
     embedded: "list[GotVectors]" = []
@@ -857,6 +944,8 @@ class Item(Result, frozen=True, kw_only=True, omit_defaults=True):
     """For a passage: the user who has the file."""
     agent_id: str | None = None
     """For a passage: the agent that has the file."""
+    project: str | None = None
+    """For a passage: the project that has the file."""
     guess: bool = False
     """True: a memory or passage that may be unrelated, and is shown because the budget had room, or as a `plea`."""
     masked: bool = False
@@ -1085,10 +1174,13 @@ class SessionContextBody(Result, frozen=True, kw_only=True, omit_defaults=True):
     """When to show passages of the user's and the agent's files: if they are `relevant` to the query, `always` the best
     ones, or never (`off`)."""
     recall: str | None = None
-    """`strict`: only memories that are clearly related. `broad` adds the next best as guesses, until the memories have
-    2 000 tokens, and `full` until the budget is spent. A prompt has all earlier messages if they fit: with `broad`, up
-    to 6 000 tokens. There are no guesses with `long_term_top_k`, `similarity_threshold` or `turns`. Default:
+    """`off`: the conversation alone, without other chats, the user's facts, notes, files and shared memories. `strict`:
+    only memories that are clearly related. `broad` adds the next best as guesses, until the memories have 2 000 tokens,
+    and `full` until the budget is spent. A prompt has all earlier messages if they fit: with `broad`, up to 6 000
+    tokens. There are no guesses with `long_term_top_k`, `similarity_threshold` or `turns`. Default:
     `ENGRAM_RECALL_MODE`."""
+    project: str | None = None
+    """The project of a chat that has not begun. A session has its own."""
     max_matches: int | None = None
     """Like `long_term_top_k`, but guesses are still added. It takes one or the other."""
     prompt: str | None = None
@@ -1154,10 +1246,13 @@ class PromptBody(Result, frozen=True, kw_only=True, omit_defaults=True):
     """When to show passages of the user's and the agent's files: if they are `relevant` to the query, `always` the best
     ones, or never (`off`)."""
     recall: str | None = None
-    """`strict`: only memories that are clearly related. `broad` adds the next best as guesses, until the memories have
-    2 000 tokens, and `full` until the budget is spent. A prompt has all earlier messages if they fit: with `broad`, up
-    to 6 000 tokens. There are no guesses with `long_term_top_k`, `similarity_threshold` or `turns`. Default:
+    """`off`: the conversation alone, without other chats, the user's facts, notes, files and shared memories. `strict`:
+    only memories that are clearly related. `broad` adds the next best as guesses, until the memories have 2 000 tokens,
+    and `full` until the budget is spent. A prompt has all earlier messages if they fit: with `broad`, up to 6 000
+    tokens. There are no guesses with `long_term_top_k`, `similarity_threshold` or `turns`. Default:
     `ENGRAM_RECALL_MODE`."""
+    project: str | None = None
+    """The project of a chat that has not begun. A session has its own."""
     max_matches: int | None = None
     """Like `long_term_top_k`, but guesses are still added. It takes one or the other."""
     system: str | None = None
@@ -1215,10 +1310,13 @@ class ContextBody(Result, frozen=True, kw_only=True, omit_defaults=True):
     """When to show passages of the user's and the agent's files: if they are `relevant` to the query, `always` the best
     ones, or never (`off`)."""
     recall: str | None = None
-    """`strict`: only memories that are clearly related. `broad` adds the next best as guesses, until the memories have
-    2 000 tokens, and `full` until the budget is spent. A prompt has all earlier messages if they fit: with `broad`, up
-    to 6 000 tokens. There are no guesses with `long_term_top_k`, `similarity_threshold` or `turns`. Default:
+    """`off`: the conversation alone, without other chats, the user's facts, notes, files and shared memories. `strict`:
+    only memories that are clearly related. `broad` adds the next best as guesses, until the memories have 2 000 tokens,
+    and `full` until the budget is spent. A prompt has all earlier messages if they fit: with `broad`, up to 6 000
+    tokens. There are no guesses with `long_term_top_k`, `similarity_threshold` or `turns`. Default:
     `ENGRAM_RECALL_MODE`."""
+    project: str | None = None
+    """The project of a chat that has not begun. A session has its own."""
     max_matches: int | None = None
     """Like `long_term_top_k`, but guesses are still added. It takes one or the other."""
     prompt: str | None = None
@@ -1306,6 +1404,8 @@ class LookUpBody(Result, frozen=True, kw_only=True, omit_defaults=True):
     """The `next_offset` of the previous page."""
     agent_id: str | None = None
     """Only the sessions with this agent; also its files."""
+    project: str | None = None
+    """The project of the chat that asks. Default: none."""
     other_agent_ids: list[str] | None = None
     """With `user_id` and `agent_id`: also the sessions with these agents."""
     shared: list[str] | None = None
@@ -1316,7 +1416,7 @@ class LookUpBody(Result, frozen=True, kw_only=True, omit_defaults=True):
     limit: int | None = None
     """The most matches and guesses. Each comes with the messages that it needs."""
     recall: str | None = None
-    """`strict`: no guesses. Default: `ENGRAM_RECALL_MODE`."""
+    """`off`: nothing is found. `strict`: no guesses. Default: `ENGRAM_RECALL_MODE`."""
     private: str | None = None
     """Only with `always` are private messages found."""
     files: str | None = None
@@ -1380,6 +1480,9 @@ class OwnersQuery(Result, frozen=True, kw_only=True, omit_defaults=True):
     """The kinds of memory that are ranked together; default: only `messages`."""
     history: bool | None = False
     """True: also finds statements that are not true at `now`, and notes that were replaced."""
+    project: str | None = None
+    """Only the chats of this project, with its facts and files and the general ones; default: all chats, and the
+    general facts and files."""
     user_id: str | None = None
     """Only sessions of this user."""
     agent_id: str | None = None
@@ -1536,6 +1639,8 @@ class HitSource(Result, frozen=True, kw_only=True, omit_defaults=True):
     """The user it belongs to."""
     agent_id: str | None = None
     """The agent of its session or file."""
+    project: str | None = None
+    """The project that it belongs to."""
     session_id: str | None = None
     """The session of that message; without one, the hit's own."""
     message_id: str | None = None
@@ -1582,6 +1687,8 @@ class FilesQuery(Result, frozen=True, kw_only=True, omit_defaults=True):
     """The files of this user."""
     agent_id: str | None = None
     """The files of this agent."""
+    project: str | None = None
+    """Also the files of this project of the user."""
     top_k: int | None = 10
     """The most results."""
     explain: bool | None = False
@@ -1663,6 +1770,8 @@ class EventView(Result, frozen=True, kw_only=True, omit_defaults=True):
     """The agent that owns the session."""
     user_id: str | None = None
     """The user who owns the session or the data."""
+    project: str | None = None
+    """The project of the session or the data."""
     message_id: str | None = None
     """The message that it is about."""
     fact_id: str | None = None
@@ -1691,8 +1800,12 @@ class EventView(Result, frozen=True, kw_only=True, omit_defaults=True):
     """Minutes that `occurred_at` was ahead of UTC."""
     private: bool | None = None
     """The message is marked as private."""
+    recall: bool | None = None
+    """False: the message or session is not recalled."""
+    blank: bool | None = None
+    """The content is erased, since a later edit has replaced it."""
     source_index: int | None = None
-    """Entry of the message, or of the last one that was summarized; 0: this one."""
+    """Version of the message, or the latest of those that were summarized; 0: this one."""
     model: str | None = None
     """The model that made the vectors or the summary."""
     dimension: int | None = None
@@ -1726,7 +1839,7 @@ class EventView(Result, frozen=True, kw_only=True, omit_defaults=True):
     last_index: int | None = None
     """The last entry that changed a session which expired."""
     user_digest: str | None = None
-    """A hash of the id of a forgotten user."""
+    """A hash of the id of a forgotten user, or of a former owner."""
 
 
 class ChunkView(Result, frozen=True, kw_only=True, omit_defaults=True):
@@ -2209,6 +2322,8 @@ class FoundFact(Result, frozen=True, kw_only=True, omit_defaults=True):
     """The user it belongs to."""
     agent_id: str | None = None
     """The agent of its session."""
+    project: str | None = None
+    """The project that it belongs to."""
 
 
 class NewFact(Result, frozen=True, kw_only=True, omit_defaults=True):

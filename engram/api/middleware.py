@@ -81,8 +81,8 @@ def authorize(context: QueryContext[Any], chain: MiddlewareChain) -> None:
     if chain.writes and context.principal.has_key and context.is_on_follower:
         return  # the leader may know a key that is new, and decides
     context.authorize(chain.route.needs)
-    if chain.route.needs_read and not context.access.has_right("read"):
-        raise ForbiddenError(f"the key lacks the right 'read', which this route needs besides {chain.route.needs!r}")
+    if (right := chain.route.also_needs) and not context.access.has_right(right):
+        raise ForbiddenError(f"the key lacks the right {right!r}, which this route needs besides {chain.route.needs!r}")
     if context.principal is ANONYMOUS and context.node.authenticator.is_key_optional:
         context.node.metrics.http_keyless_total.labels(chain.route.path).inc()
 

@@ -50,6 +50,7 @@ MomentParam = Annotated[
 """A string even for a log index: client generators leave out headers that have two types."""
 
 AgentIdParam = Annotated[IdParam, Meta(description="Only sessions of this agent.")]
+ProjectParam = Annotated[IdParam, Meta(description="Only what belongs to this project.")]
 UserIdParam = Annotated[IdParam, Meta(description="Only sessions of this user.")]
 SessionIdParam = Annotated[IdParam, Meta(description="Only those of this session.")]
 AfterIndexParam = Annotated[int, Meta(ge=0, le=INDEX_MAX - 1, description="Events after this log index.")]

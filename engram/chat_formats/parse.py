@@ -44,7 +44,7 @@ TEXT_PART_TYPES: Final = ("text", "input_text", "output_text", "refusal")
 SOUND_PART_TYPES: Final = ("input_audio", "output_audio", "audio")
 """Types of parts that may have a transcript. The last is that of the Realtime API's beta."""
 
-_HIDDEN_PART_TYPES: Final = frozenset({"thinking", "redacted_thinking", "reasoning", "compaction"})
+HIDDEN_PART_TYPES: Final = frozenset({"thinking", "redacted_thinking", "reasoning", "compaction"})
 """Types of parts whose text is not shown to the user."""
 
 _SHELL_STREAMS: Final = ("stdout", "stderr")
@@ -237,7 +237,7 @@ def _extract_part_fragments(part: Mapping[str, Any], field_path: str) -> Iterato
         )
         return
     yield None
-    if kind in _HIDDEN_PART_TYPES:
+    if kind in HIDDEN_PART_TYPES:
         return
     yield _TextFragment(_read_own_words(part, field_path), is_cited=False)
     source = part.get("source") if kind == "document" else None

@@ -12,7 +12,7 @@ from engram.cli.backup_folder import find_deletion_lists
 from engram.cli.pipe_input import InputFile
 from engram.cli.progress import ProgressReporter
 from engram.errors import ConfigError, CorruptionError
-from engram.events import DELETION_EVENTS, Event, encode
+from engram.events import ERASING_EVENTS, Event, MessageEdited, encode
 from engram.import_export.backup_format import BackupHeader, BackupTrailer
 from engram.import_export.export_format import (
     REVOCATION_EVENTS,
@@ -21,6 +21,7 @@ from engram.import_export.export_format import (
     ExportReader,
     filter_deletions_and_revocations,
 )
+from engram.import_export.later_merges import LaterMerges
 from engram.log.consensus.types import Entry
 from engram.util.wording import format_count
 
@@ -32,6 +33,7 @@ class PostBackupDeletions(NamedTuple):
     private_key: Path | None
     head: BackupHeader
     tail: BackupTrailer
+    merges: LaterMerges
 
     async def check_files(self, progress: ProgressReporter) -> bool:
         """Check all files, and print their dates and how many deletions they have; return whether there is any.
@@ -40,14 +42,17 @@ class PostBackupDeletions(NamedTuple):
             ConfigError: A file does not exist, or lacks the first deletions after the backup.
             CorruptionError: It is damaged, or no export.
         """
-        has_deletions = False
+        has_deletions, edited = False, set[tuple[str, str, str]]()
         for file in self.files:
             deletion_count, revocation_count, reader = 0, 0, ExportReader()
             with _name_file_in_error(file):
                 async with aclosing(self._read_deletions(file, reader)) as deletions:
                     async for events in deletions:
                         revocation_count += sum(isinstance(event, REVOCATION_EVENTS) for event in events)
-                        deletion_count += sum(isinstance(event, DELETION_EVENTS) for event in events)
+                        deletion_count += sum(isinstance(event, ERASING_EVENTS) for event in events)
+                        edited.update(_list_edited_messages(events))
+                        for event in events:
+                            self.merges.add(event)
             assert reader.head is not None
             progress.report(
                 f"{file.name} has {format_count(deletion_count, 'deletion')} later than the backup, and "
@@ -57,6 +62,13 @@ class PostBackupDeletions(NamedTuple):
             if doubt := self._find_doubt(reader.head):
                 progress.report(f"warning: {file.name} {doubt}")
             has_deletions |= deletion_count > 0
+        if edited:
+            progress.report(
+                f"the words of {format_count(len(edited), 'edited message')} are erased, and the backup lacks the new ones"
+            )
+        if self.merges.left_out:
+            count = format_count(len(self.merges.left_out), "merge")
+            progress.report(f"left out {count} of users, to keep the former users' facts and files: merge them again")
         return has_deletions
 
     async def append_to_entries(self, entries: AsyncIterable[Sequence[Entry]]) -> AsyncGenerator[Sequence[Entry]]:
@@ -68,7 +80,7 @@ class PostBackupDeletions(NamedTuple):
             async with aclosing(self._read_deletions(file, ExportReader())) as deletions:
                 async for events in deletions:
                     index += 1
-                    yield [Entry(term=self.tail.term, index=index, data=encode(events))]
+                    yield [Entry(term=self.tail.term, index=index, data=encode(list(map(self.merges.adapt, events))))]
 
     async def _read_deletions(self, file: InputFile, reader: ExportReader) -> AsyncGenerator[Sequence[Event]]:
         """Yield the deletions of each entry of a file."""
@@ -108,6 +120,12 @@ class PostBackupDeletions(NamedTuple):
         if _is_from_same_log(export, self.head):
             return entry.index > self.tail.index
         return entry.events[0].at_ms >= self.head.created_at_ms
+
+
+def _list_edited_messages(events: Sequence[Event]) -> Iterator[tuple[str, str, str]]:
+    for event in events:
+        if isinstance(event, MessageEdited) and not event.keeps_content:
+            yield event.tenant, event.session_id, event.message_id
 
 
 async def choose_lists(

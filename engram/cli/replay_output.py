@@ -229,10 +229,16 @@ def _format_optional_time(at_ms: int) -> str | None:
 
 
 def _format_session_header(row: SessionRow) -> Sequence[str]:
-    owners = [f"{name} {value}" for name, value in (("agent", row.agent_id), ("user", row.user_id)) if value]
+    owners = [
+        f"{name} {value}"
+        for name, value in (("agent", row.agent_id), ("user", row.user_id), ("project", row.project))
+        if value
+    ]
     # The default visibility, "private", would read like the mark of a private message.
     visibility = [] if row.visibility == "private" else [row.visibility]
-    about = ", ".join([*owners, *visibility, f"made {format_time(row.created_at_ms)}"])
+    about = ", ".join(
+        [*owners, *visibility, *([] if row.recall else ["not recalled"]), f"made {format_time(row.created_at_ms)}"]
+    )
     numbers = ((row.message_count, "message"), (row.fact_count, "fact"), (row.token_count, "token"))
     counts = ", ".join(format_count(*each) for each in numbers)
     waiting = f", {row.pending_embeddings} without vectors" if row.pending_embeddings else ""
@@ -256,8 +262,13 @@ def _format_summary(summary: SummaryRow) -> str:
 
 
 def _format_message(message: MessageRow) -> str:
-    text = message.text or message.original or message.data or ""
-    mark = " (private)" if message.private else ""
+    text = message.text or message.original or message.data or "(its words were erased by a later edit)"
+    marks = {
+        "private": message.is_marked_private,
+        "not recalled": not message.recall,
+        f"edited in entry {message.edited_index}": message.edited_index,
+    }
+    mark = "".join(f" ({name})" for name, is_set in marks.items() if is_set)
     details = describe_name_and_link(message.name, read_link(message.original))
     about = f"{message.log_index:>8} {format_time(message.when_ms)} {message.role} {message.message_id}"
     return f"{about}{mark}{details}: {to_printable_line(text)}\n"

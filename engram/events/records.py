@@ -48,7 +48,7 @@ class RecordPut(msgspec.Struct, frozen=True, kw_only=True, tag=True, omit_defaul
     message_id: str | None = None
     """The message that it was derived from: the same in all versions of a record."""
     source_index: int = 0
-    """Log index of that message; 0: the same entry."""
+    """The version of that message; 0: the same entry."""
     expires_at_ms: int | None = None
     expected_index: int | None = None
     """Log index of the version that it replaces; 0: there must be none. If the current version differs, the entry has no effect."""
@@ -60,6 +60,8 @@ class RecordPut(msgspec.Struct, frozen=True, kw_only=True, tag=True, omit_defaul
     other_message_ids: tuple[str, ...] = ()
     """Further messages of the session that it was derived from, and is forgotten with: the same in all versions of a record."""
     request: RequestTag | None = None
+    other_source_index: int = 0
+    """The latest version among the further messages when they were read; 0: any."""
 
     @cached_property
     def name(self) -> str:

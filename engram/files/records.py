@@ -35,10 +35,11 @@ _UnreadCount = Annotated[int, msgspec.Meta(ge=1, le=2**31)]
 
 
 class FileOwner(NamedTuple):
-    """The user or the agent that has files."""
+    """The user, the user's project or the agent that has files."""
 
     kind: Literal["user", "agent"]
     owner_id: str
+    project: str | None = None
 
     @property
     def user_id(self) -> str | None:
@@ -53,7 +54,7 @@ class FileOwner(NamedTuple):
     @property
     def session_id(self) -> str:
         """The session that has the records."""
-        return files_session_id(self.kind, self.owner_id)
+        return files_session_id(self.kind, self.owner_id, self.project)
 
     def is_writable_by(self, reach: SessionRestriction) -> bool:
         """Return whether a key with this restriction may change the files."""
@@ -65,12 +66,12 @@ class FileOwner(NamedTuple):
 
 
 def list_readable_owners(
-    user_id: str | None, agent_ids: Sequence[str | None], reach: SessionRestriction
+    user_id: str | None, agent_ids: Sequence[str | None], reach: SessionRestriction, project: str | None = None
 ) -> list[FileOwner]:
-    """Return those of a user and some agents whose files a key may read, the user first."""
+    """Return those of a project, its user and some agents whose files a key may read, in this order."""
     owners = [FileOwner("agent", agent_id) for agent_id in dict.fromkeys(agent_ids) if agent_id is not None]
     if user_id is not None:
-        owners.insert(0, FileOwner("user", user_id))
+        owners[:0] = [FileOwner("user", user_id, each) for each in dict.fromkeys([project, None])]
     return [owner for owner in owners if owner.is_readable_by(reach)]
 
 

@@ -12,17 +12,19 @@ from typing import Protocol
 
 import msgspec
 
+from engram.disk.database import Connection
 from engram.errors import NotReadyError, OverloadedError
-from engram.events import Event, RecallVectorsAdded, UserForgotten
+from engram.events import Event, MessageEdited, OwnerChanged, RecallVectorsAdded, UserForgotten
 from engram.import_export.backup_format import BackupHeader, BackupWriter
 from engram.import_export.export_format import ExportHeader, ExportWriter, filter_deletions_and_revocations
 from engram.import_export.filtered_log import FilteredLog, IndexQuery
 from engram.import_export.learning_plan import is_state_reset
+from engram.import_export.present_owners import apply_present_owners
 from engram.projections.entries import LogEntry, ReadableLog, decode_entry, has_events
 from engram.projections.primary.event_effects import find_entries_without_effect, list_entries_of_session_id
 from engram.projections.primary.store import PrimaryStore
 from engram.projections.primary.users import user_entry_indexes
-from engram.projections.state_machine.fold import DecodedEntry
+from engram.projections.state_machine.fold import RULES, DecodedEntry
 
 CHUNK_ROWS = 512
 """Rows read at a time: an append waits for a few milliseconds at most."""
@@ -130,18 +132,31 @@ async def stream_export(
     async with aclosing(read_consistent_rows(source, head.after)) as batches:
         async for rows in batches:
             entries = _select_entries(rows, tenant, head.session_id)
-            entries = _keep_deletions(entries) if only_deletions else _keep_memory(entries)
-            no_op_indexes = (
-                await store.run_query(partial(find_entries_without_effect, entries=entries)) if entries else ()
-            )
+            if entries:
+                entries = await store.run_query(
+                    partial(_prepare_entries, entries=entries, head=head, only_deletions=only_deletions)
+                )
             for entry in entries:
-                if entry.log_index not in no_op_indexes:
-                    part += writer.encode_entry(entry.log_index, strip_api_key(entry.events))
+                part += writer.encode_entry(entry.log_index, entry.events)
                 if len(part) >= PART_BYTES:
                     yield bytes(part)
                     part.clear()
             index = max(index, rows[-1].index)
     yield bytes(part) + writer.encode_trailer(index)
+
+
+def _prepare_entries(
+    connection: Connection, entries: Sequence[DecodedEntry], head: ExportHeader, *, only_deletions: bool
+) -> list[DecodedEntry]:
+    """Return those of the entries that an export has, in the form that it has them."""
+    select = _keep_deletions if only_deletions else _keep_memory
+    entries = [
+        DecodedEntry(entry.log_index, strip_api_key(events)) for entry in entries if (events := select(entry.events))
+    ]
+    no_op_indexes = find_entries_without_effect(connection, entries)
+    entries = [entry for entry in entries if entry.log_index not in no_op_indexes]
+    # What continues a whole export goes to a store that still has the former owners, until it gets the same change.
+    return apply_present_owners(connection, entries, head.after if head.user_id is head.session_id is None else 0)
 
 
 def _choose_index_query(head: ExportHeader, tenant: str | None) -> IndexQuery | None:
@@ -190,22 +205,24 @@ def _select_entries(rows: Sequence[LogEntry], tenant: str | None, session_id: st
     ]
 
 
-def _keep_deletions(entries: Sequence[DecodedEntry]) -> list[DecodedEntry]:
+def _keep_deletions(events: Sequence[Event]) -> Sequence[Event]:
+    """A list of deletions has no content, so an edit in it leaves its message blank."""
     return [
-        DecodedEntry(entry.log_index, events)
-        for entry in entries
-        if (events := filter_deletions_and_revocations(entry.events))
+        msgspec.structs.replace(RULES[MessageEdited].blank(event), tokens=0)
+        if isinstance(event, MessageEdited)
+        else event
+        for event in filter_deletions_and_revocations(events)
     ]
 
 
-def _keep_memory(entries: Sequence[DecodedEntry]) -> list[DecodedEntry]:
-    events = ((entry, entry.events[0]) for entry in entries)
-    return [
-        entry
-        for entry, first in events
-        if (first.session_id or isinstance(first, UserForgotten))
-        and not (is_state_reset(first) or isinstance(first, RecallVectorsAdded))
-    ]
+def _keep_memory(events: Sequence[Event]) -> Sequence[Event]:
+    """A blank edit is left out: the edit or the deletion that has blanked it follows."""
+    first = events[0]
+    if not (first.session_id or isinstance(first, UserForgotten | OwnerChanged)):
+        return ()
+    if is_state_reset(first) or isinstance(first, RecallVectorsAdded):
+        return ()
+    return [event for event in events if not (isinstance(event, MessageEdited) and event.blank)]
 
 
 CONCURRENT_DUMPS_MAX = 2

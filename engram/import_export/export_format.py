@@ -16,7 +16,7 @@ from typing import Final, Literal
 import msgspec
 
 from engram.errors import CorruptionError
-from engram.events import DELETION_EVENTS, Event, KeyRevoked, TenantDeleted
+from engram.events import ERASING_EVENTS, Event, KeyRevoked, MessageEdited, OwnerChanged, TenantDeleted
 from engram.import_export.line_reader import LineReader, describe_file_type
 
 FORMAT: Literal["engram-export"] = "engram-export"
@@ -32,8 +32,17 @@ REVOCATION_EVENTS: Final = (KeyRevoked, TenantDeleted)
 
 
 def filter_deletions_and_revocations(events: Iterable[Event]) -> list[Event]:
-    """Return those of `events` that a restore must not undo, and that a list of deletions therefore has."""
-    return [event for event in events if isinstance(event, (DELETION_EVENTS, REVOCATION_EVENTS))]
+    """Return those of `events` that a restore must not undo, and that a list of deletions therefore has.
+
+    A change loses the version that it expects: a restore gives the changes before it other log indexes.
+    """
+    return [
+        msgspec.structs.replace(event, expected_index=None)
+        if isinstance(event, MessageEdited | OwnerChanged)
+        else event
+        for event in events
+        if isinstance(event, (ERASING_EVENTS, REVOCATION_EVENTS))
+    ]
 
 
 class ExportHeader(msgspec.Struct, frozen=True, kw_only=True):

@@ -34,11 +34,13 @@ from engram.errors import (
     UnauthenticatedError,
 )
 from engram.events import (
-    DELETION_EVENTS,
+    ERASING_EVENTS,
     Event,
     KeyRevoked,
     MessageAppended,
+    MessageEdited,
     MessageEmbedded,
+    OwnerChanged,
     UserForgotten,
 )
 from engram.import_export.export_format import REVOCATION_EVENTS
@@ -56,6 +58,7 @@ from engram.import_export.import_plan import (
     plan_entry,
     plan_forgotten_user,
     plan_if_already_imported,
+    plan_owner_change,
     prepend_tombstones,
 )
 from engram.import_export.learning_plan import (
@@ -323,6 +326,8 @@ class OnlineImporter:
         former_events = _events_in_former_session(line)
         if isinstance(line.events[0], UserForgotten):
             return plan_forgotten_user(batch.sessions.values(), line.events[0], deletions)
+        if isinstance(line.events[0], OwnerChanged):
+            return plan_owner_change(batch.sessions.values(), line.events[0], deletions)
         if former_events:
             plan = plan_if_already_imported(
                 TargetState(batch.find_session(former_events[0]), deleted_at_ms, self._space, match_by_id=True),
@@ -403,8 +408,8 @@ class OnlineImporter:
         counts.log_index = receipt.log_index
         for event, verdict in zip(events, receipt.verdicts, strict=True):
             if isinstance(event, MessageAppended) and verdict.outcome is Outcome.ACCEPTED:
-                self._metrics.count_messages_added(event.role, 1, lacks_words=lacks_words(event))
-            if isinstance(event, DELETION_EVENTS):
+                self._metrics.count_messages_added(event.role, 1, lacks_words=not event.blank and lacks_words(event))
+            if isinstance(event, ERASING_EVENTS):
                 counts.deleted_index = receipt.log_index
 
     async def _add_tokens_and_vectors(self, to_record: Sequence[_PlannedLine]) -> list[list[Event]]:
@@ -426,7 +431,7 @@ class OnlineImporter:
                 tokens = await self._ingest.count_tokens(_get_text(event))
                 events.append(msgspec.structs.replace(event, tokens=tokens))
                 message_vectors = vectors.get(id(event))
-                if message_vectors is not None and isinstance(event, MessageAppended):
+                if message_vectors is not None and isinstance(event, MessageAppended | MessageEdited):
                     events.append(_build_embedded_event(event, message_vectors))
             completed.append(events)
         return completed
@@ -456,9 +461,9 @@ def _list_compared_events(line: ImportLine) -> Sequence[Sequence[Event]]:
     return [line.events, _events_in_former_session(line), build_absent_parts(line.events)]
 
 
-def _messages_without_vectors(events: Sequence[Event]) -> list[MessageAppended]:
+def _messages_without_vectors(events: Sequence[Event]) -> list[MessageAppended | MessageEdited]:
     embedded = {event.message_id for event in events if isinstance(event, MessageEmbedded)}
-    messages = (event for event in events if isinstance(event, MessageAppended) and event.text)
+    messages = (event for event in events if isinstance(event, MessageAppended | MessageEdited) and event.text)
     return [event for event in messages if event.message_id not in embedded]
 
 
@@ -491,7 +496,7 @@ def _load_stored_state(
         )
 
 
-def _build_embedded_event(message: MessageAppended, vectors: MessageVectors) -> MessageEmbedded:
+def _build_embedded_event(message: MessageAppended | MessageEdited, vectors: MessageVectors) -> MessageEmbedded:
     return MessageEmbedded(
         session_id=message.session_id,
         at_ms=message.at_ms,

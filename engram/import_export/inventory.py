@@ -17,14 +17,16 @@ from engram.events import (
     FactUnpinned,
     MessageAppended,
     MessageDeleted,
+    MessageEdited,
     RecordDeleted,
     RecordPut,
+    SessionChanged,
     SessionCreated,
     VisibilityChanged,
 )
 from engram.import_export.learning_plan import is_edit, is_marker
 
-ItemKind = Literal["session", "visibility", "message", "fact", "record"]
+ItemKind = Literal["session", "attributes", "visibility", "message", "marks", "fact", "record"]
 """Documents, statements and notes are records."""
 
 
@@ -42,6 +44,7 @@ class ItemVersion(NamedTuple):
     at_ms: int
     digest: bytes | None
     """None: it was deleted."""
+    is_edit: bool = False
 
 
 _encoder = msgspec.json.Encoder(order="deterministic")
@@ -72,13 +75,20 @@ class Inventory:
                 if is_edit(event.value):
                     self.edited_messages.add(ItemKey(event.session_id, "message", event.message_id or ""))
                 continue
+            if isinstance(event, MessageEdited):
+                self._set_item(
+                    ItemKey(event.session_id, "marks", event.message_id), event, (event.private, event.recall)
+                )
             key, content = _describe_item(event)
             if key is not None:
                 if isinstance(event, RecordPut) and event.collection == NOTES_COLLECTION and event.message_id:
                     message_ids = (event.message_id, *event.other_message_ids)
                     self.note_messages[key] = [ItemKey(event.session_id, "message", each) for each in message_ids]
-                digest = None if content is None else blake2b(_encoder.encode(content), digest_size=16).digest()
-                self.items[key] = ItemVersion(event.at_ms, digest)
+                self._set_item(key, event, content)
+
+    def _set_item(self, key: ItemKey, event: Event, content: object) -> None:
+        digest = None if content is None else blake2b(_encoder.encode(content), digest_size=16).digest()
+        self.items[key] = ItemVersion(event.at_ms, digest, is_edit=isinstance(event, MessageEdited))
 
     def count(self, kind: ItemKind) -> int:
         """Return how many items of a kind the sessions contain."""
@@ -91,7 +101,9 @@ class Inventory:
             *(
                 key
                 for key, version in self.items.items()
-                if not _is_covered(key, version, copy.items.get(key)) and not self._is_note_refused(key, copy)
+                if not _is_covered(key, version, copy.items.get(key))
+                and not self._is_note_refused(key, copy)
+                and not (key.kind == "marks" and copy.is_deleted(key._replace(kind="message")))
             ),
         ]
 
@@ -117,6 +129,9 @@ class Inventory:
         messages = self.note_messages.get(key)
         if messages is None or key in copy.items:
             return False
+        edits = filter(None, (copy.items.get(message._replace(kind="marks")) for message in messages))
+        if any(edit.at_ms > self.items[key].at_ms for edit in edits):
+            return True
         return messages[0] in copy.edited_messages or any(map(copy.is_deleted, messages))
 
     def is_deleted(self, key: ItemKey) -> bool:
@@ -149,11 +164,11 @@ class Inventory:
 def _is_covered(key: ItemKey, version: ItemVersion, copied: ItemVersion | None) -> bool:
     if copied is None:
         return version.digest is None
-    can_change = copied.digest is None or key.kind != "message"
+    can_change = copied.digest is None or copied.is_edit or key.kind != "message"
     return copied.digest == version.digest or (can_change and copied.at_ms > version.at_ms)
 
 
-def _describe_item(event: Event) -> tuple[ItemKey | None, object]:  # noqa: PLR0911 - one for each kind of event
+def _describe_item(event: Event) -> tuple[ItemKey | None, object]:  # noqa: C901, PLR0911 - one for each kind of event
     """Return the item that an event sets, if any, and its content; None: the event deletes it."""
     match event:
         case VisibilityChanged():
@@ -161,6 +176,11 @@ def _describe_item(event: Event) -> tuple[ItemKey | None, object]:  # noqa: PLR0
         case MessageAppended():
             content = (event.role, event.name, event.text, event.labels, event.data, event.original, event.private)
             return ItemKey(event.session_id, "message", event.message_id), content
+        case MessageEdited(keeps_content=False):
+            edited = (event.name, event.text, event.labels, event.data, event.original)
+            return ItemKey(event.session_id, "message", event.message_id), edited
+        case SessionChanged():
+            return ItemKey(event.session_id, "attributes"), (event.labels, event.project, event.recall)
         case MessageDeleted():
             return ItemKey(event.session_id, "message", event.message_id), None
         case FactPinned():

@@ -16,6 +16,7 @@ from engram.events import (
     NOTES_COLLECTION,
     Event,
     MessageAppended,
+    MessageEdited,
     RecordDeleted,
     RecordPut,
 )
@@ -129,7 +130,9 @@ def build_import_markers(events: Sequence[Event]) -> Iterator[RecordPut]:
     """Yield the markers that leave the users' messages of an entry to a request. In the same entry, so that no leader sees them without."""
     marked = {event.message_id for event in events if is_marker(event)}
     for event in events:
-        if isinstance(event, MessageAppended) and event.role == "user" and event.message_id not in marked:
+        if not isinstance(event, MessageAppended | MessageEdited) or event.message_id in marked:
+            continue
+        if isinstance(event, MessageEdited) or event.role == "user":  # an edit removes the marker, and names no role
             marked.add(event.message_id)
             yield RecordPut(
                 session_id=event.session_id,

@@ -139,7 +139,7 @@ def build_marker_draft(message: MessageRow, marker: ReadMarker, expected_index: 
     """Return the record that marks a message as read. With `expected_index` two leaders cannot both record its notes."""
     return RecordDraft(
         message.message_id, msgspec.json.encode(marker).decode(), LEARNED_COLLECTION, paths=(),
-        message_id=message.message_id, source_index=message.log_index, expected_index=expected_index,
+        message_id=message.message_id, source_index=message.version, expected_index=expected_index,
     )  # fmt: skip
 
 

@@ -13,6 +13,7 @@ from engram.events import (
     DELETION_EVENTS,
     Event,
     FactUnpinned,
+    OwnerChanged,
     RecordDeleted,
     SessionCreated,
     SessionDeleted,
@@ -88,6 +89,8 @@ def _hash_deleted_subjects(event: Event) -> Sequence[int]:
 
 
 def _list_written_subjects(event: Event) -> Iterator[TombstoneSubject]:
+    if isinstance(event, OwnerChanged):
+        yield user_tombstone_subject(event.tenant, event.new_user_digest)
     if isinstance(event, DELETION_EVENTS):
         return
     for item in ("", RULES[type(event)].tombstone_name(event)):

@@ -10,15 +10,15 @@ from collections.abc import AsyncIterator, Callable, Iterable, Mapping, Sequence
 
 import msgspec
 
-from engram.events import DELETION_EVENTS, Event
+from engram.events import ERASING_EVENTS, Event
 from engram.projections.entries import LogEntry, ReadableLog, decode_entry, read_in_batches
 from engram.projections.eraser import Eraser
 from engram.projections.primary.store import PrimaryStore
 
 
 def filter_deletions(events: Iterable[Event]) -> list[Event]:
-    """Return those of `events` that delete something."""
-    return [event for event in events if isinstance(event, DELETION_EVENTS)]
+    """Return those of `events` that delete or replace something."""
+    return [event for event in events if isinstance(event, ERASING_EVENTS)]
 
 
 class RedactedEntry(msgspec.Struct, frozen=True):

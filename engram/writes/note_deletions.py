@@ -11,7 +11,7 @@ from typing import Final
 
 import msgspec
 
-from engram.events import Event, MessageDeleted, RecordDeleted, RecordPut
+from engram.events import Event, MessageDeleted, MessageEdited, RecordDeleted, RecordPut
 from engram.learning.evidence import Evidence
 from engram.learning.notes import Note
 from engram.learning.prompt import Batch, Turn
@@ -22,8 +22,8 @@ FIRST_PROMPT_VERSION: Final = "notes_v1"
 
 
 async def add_note_deletions(reads: PrimaryReads, events: Sequence[Event]) -> Sequence[Event]:
-    """Return the events of an entry, followed by the deletions of the notes that must go with the messages which it deletes."""
-    message_ids = [event.message_id for event in events if isinstance(event, MessageDeleted)]
+    """Return the events of an entry, followed by the deletions of the notes that must go with the messages which it deletes or edits."""
+    message_ids = [event.message_id for event in events if isinstance(event, MessageDeleted | MessageEdited)]
     if not message_ids:
         return events
     tenant, session_id, at_ms = events[0].tenant, events[0].session_id, events[0].at_ms

@@ -226,7 +226,7 @@ async def test_requests_are_counted_by_template_and_never_by_path(http: ClientSe
     await http.get("/sessions/secret-1")
     await http.get("/secret-2")
     await http.request("PROPFIND", "/sessions")
-    await http.patch("/sessions/secret-3")
+    await http.put("/sessions/secret-3")
 
     metrics = await (await http.get("/metrics")).text()
     for labels in (
@@ -234,7 +234,7 @@ async def test_requests_are_counted_by_template_and_never_by_path(http: ClientSe
         'method="GET",route="/sessions/{session_id}",status="200"',
         'method="GET",route="unmatched",status="404"',
         'method="other",route="/sessions",status="405"',
-        'method="PATCH",route="/sessions/{session_id}",status="405"',
+        'method="PUT",route="/sessions/{session_id}",status="405"',
     ):
         assert f"engram_http_requests_total{{{labels}}} 1" in metrics
     assert 'engram_http_request_duration_seconds_count{method="GET",route="unmatched"} 1' in metrics

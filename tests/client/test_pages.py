@@ -51,7 +51,18 @@ def test_the_program_of_a_page_runs(page: Path, node: ServerProcess, tmp_path: P
 @pytest.mark.node
 @pytest.mark.parametrize(
     "name",
-    ["index.md", "chat.md", "privacy.md", "users.md", "groups.md", "recall.md", "contexts.md", "mem0.md", "rules.md"],
+    [
+        "index.md",
+        "chat.md",
+        "changes.md",
+        "privacy.md",
+        "users.md",
+        "groups.md",
+        "recall.md",
+        "contexts.md",
+        "mem0.md",
+        "rules.md",
+    ],
 )
 def test_a_guide_prints_what_it_says(name: str, tmp_path: Path) -> None:
     page = PROJECT / "docs" / name

@@ -57,7 +57,11 @@ class TestAdding:
         )
 
         message = session.message("m/1 ?")
-        assert (message.role, message.content, message.timestamp) == ("assistant", "Hi", "2026-05-01T07:30:00.000Z")
+        assert (message.role, message.content, message.timestamp) == (
+            "assistant",
+            "Hi",
+            "2026-05-01T09:30:00.000+02:00",
+        )
         assert (message.metadata, message.data) == ({"tags": ["a", "b"]}, {"n": [1, None]})
 
     def test_the_same_again_is_a_duplicate_and_another_text_a_conflict(self, session: Session) -> None:

@@ -84,7 +84,7 @@ def test_a_hit_is_forgotten_and_its_reply_only_on_request(page: Page, node: Serv
     assert read_texts(node, user) == [*reply, "I also need a bike.", "Which size?"]
 
 
-def test_a_corrected_hit_keeps_its_date_role_and_metadata(page: Page, node: ServerProcess) -> None:
+def test_a_corrected_hit_keeps_its_place_date_role_and_metadata(page: Page, node: ServerProcess) -> None:
     add_appointment(node, "cora")
     open_screen(page, "#/search?q=dentist&user=cora").get_by_role("button", name="Correct: My dentist").click()
     page.get_by_label("Also forget the assistant's reply").check()
@@ -93,12 +93,12 @@ def test_a_corrected_hit_keeps_its_date_role_and_metadata(page: Page, node: Serv
     submit(page, "Save", "My dentist is on 21 January.")
 
     expect(page.locator("a.hit")).to_contain_text(["21 January"])
-    *others, corrected = call_api(node, "GET", "/sessions/cora/messages")["messages"]
-    assert [message["id"] for message in others] == ["m2", "m3"]
+    corrected, *others = call_api(node, "GET", "/sessions/cora/messages")["messages"]
+    assert [message["id"] for message in (corrected, *others)] == ["m0", "m2", "m3"]
     assert (corrected["role"], corrected["timestamp"], corrected["metadata"]) == ("user", SAID_AT, {"n": 0})
 
 
-def test_a_correction_that_fails_halfway_is_retried_without_a_duplicate(page: Page, node: ServerProcess) -> None:
+def test_a_correction_that_fails_can_be_retried(page: Page, node: ServerProcess) -> None:
     add(node, "rita", "My dentist is on 14 January.")
     open_screen(page, "#/search?q=dentist&user=rita").get_by_role("button", name="Correct: My dentist").click()
     page.get_by_role("dialog").get_by_role("textbox").fill("My dentist is on 21 January.")
@@ -121,7 +121,7 @@ def test_cancelling_and_saving_the_same_text_change_nothing(page: Page, node: Se
     assert [message["id"] for message in call_api(node, "GET", "/sessions/sam/messages")["messages"]] == ["m0"]
 
 
-def test_a_message_with_a_tool_call_is_not_corrected_and_goes_with_the_reply(page: Page, node: ServerProcess) -> None:
+def test_a_message_keeps_its_tool_call_when_corrected_and_goes_with_the_reply(page: Page, node: ServerProcess) -> None:
     call = {"id": "c", "type": "function", "function": {"name": "book", "arguments": "{}"}}
     messages = [
         {"role": "user", "content": "Book the dentist."},
@@ -131,7 +131,9 @@ def test_a_message_with_a_tool_call_is_not_corrected_and_goes_with_the_reply(pag
     ]
     call_api(node, "POST", "/sessions/tom/messages", {"messages": messages, "session": {"user_id": "tom"}})
     open_screen(page, "#/search?q=dentist&user=tom").get_by_role("button", name="Correct: Booking").click()
-    expect(page.locator("#toast")).to_have_text("This message can only be forgotten")
+    submit(page, "Save", "Calling the dentist.")
+    expect(page.locator("a.hit", has_text="Calling")).to_be_visible()
+    assert call_api(node, "GET", "/sessions/tom/messages")["messages"][1]["original"]["tool_calls"] == [call]
 
     page.get_by_role("button", name="Forget: Book the").click()
     page.get_by_label("reply (3 messages)").check()

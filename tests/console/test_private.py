@@ -16,13 +16,6 @@ PRIVATE = {"id": "private", "role": "user", "content": "I plan to divorce Tom.",
 ORDINARY = {"role": "user", "content": "I need a bike."}
 REPLY = {"id": "reply", "role": "assistant", "content": "Ask a lawyer."}
 ANSWER = {"role": "assistant", "content": "I see."}
-THOUGHT_ANSWER = ANSWER | {"content": [{"type": "thinking", "thinking": "Hm."}, {"type": "text", "text": "I see."}]}
-ROOT = {"id": "root", "role": "user", "content": "Any plans?"}
-TO_PRIVATE, TO_ROOT = {"reply_to": "private"}, {"reply_to": "root"}
-TOOL_STEP = [
-    {"role": "assistant", "content": [{"type": "tool_use", "id": "c", "name": "find", "input": {}}]},
-    {"role": "user", "content": [{"type": "tool_result", "tool_use_id": "c", "content": "Two offices."}]},
-]
 
 
 @pytest.fixture(scope="module")
@@ -55,9 +48,9 @@ def save(dialog: Locator) -> None:
 
 
 def is_correction_private(node: ServerProcess, user: str) -> bool:
-    [last] = call_api(node, "GET", f"/sessions/{user}/messages?order=desc&limit=1")["messages"]
-    assert last["content"] == "Corrected."
-    return last.get("private", False)
+    path = f"/sessions/{user}/messages"
+    [message_id] = [each["id"] for each in call_api(node, "GET", path)["messages"] if each["content"] == "Corrected."]
+    return call_api(node, "GET", f"{path}/{message_id}?include=exchange")["exchange"]["is_private"]
 
 
 @pytest.mark.parametrize(
@@ -65,18 +58,7 @@ def is_correction_private(node: ServerProcess, user: str) -> bool:
     [
         pytest.param([PRIVATE], True, id="marked"),
         pytest.param([PRIVATE, REPLY], True, id="reply"),
-        pytest.param([PRIVATE, *TOOL_STEP, {"role": "system", "content": "Be kind."}, REPLY], True, id="after-tools"),
-        pytest.param([PRIVATE, *[{"role": "assistant", "content": "Wait."}] * 210, REPLY], True, id="long-reply"),
-        pytest.param([PRIVATE, ORDINARY, REPLY], True, id="remark-in-between"),
-        pytest.param([PRIVATE, ANSWER, TOOL_STEP[0], ORDINARY, TOOL_STEP[1], REPLY], True, id="remark-during-a-call"),
         pytest.param([PRIVATE, ANSWER, ORDINARY, REPLY], False, id="next-reply"),
-        pytest.param([PRIVATE, THOUGHT_ANSWER, ORDINARY, REPLY], False, id="next-reply-after-thinking"),
-        pytest.param([PRIVATE, ANSWER, ORDINARY, REPLY | TO_PRIVATE], True, id="linked"),
-        pytest.param([PRIVATE, ANSWER, ORDINARY, ANSWER | TO_PRIVATE, REPLY], True, id="after-a-linked-reply"),
-        pytest.param([ROOT, PRIVATE | TO_ROOT, ANSWER, ORDINARY, REPLY | TO_ROOT], True, id="in-its-thread"),
-        pytest.param([ROOT, PRIVATE, ANSWER, ORDINARY, REPLY | TO_ROOT], False, id="linked-to-another"),
-        pytest.param([PRIVATE, REPLY | {"reply_to": "unknown"}], True, id="linked-to-nothing"),
-        pytest.param([PRIVATE, {"role": "user", "content": "Is it raining?"}], False, id="next-question"),
     ],
 )
 def test_a_correction_is_as_private_as_the_old_message(

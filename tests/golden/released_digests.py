@@ -18,7 +18,9 @@ from engram.projections.primary.store import PrimaryStore
 MODELS = {model.name: model for model in READ_MODELS}
 
 RELEASED_COLUMNS = {
-    "sessions": {"record_count": "nullif(record_count, 0)"},
+    "sessions": {"record_count": "nullif(record_count, 0)"}
+    | dict.fromkeys(["project", "recall", "changed_index", "changed_at_ms", "owned_at_ms"]),
+    "messages": dict.fromkeys(["said_index", "edited_index", "edited_at_ms"]),
     "records": {
         "message_id": "message_id || other_message_ids",
         "other_message_ids": None,

@@ -5,6 +5,7 @@ import json
 import sqlite3
 from collections.abc import Callable, Iterator
 from contextlib import closing
+from datetime import datetime
 from pathlib import Path
 from typing import Any, Final
 
@@ -66,6 +67,11 @@ def context_texts(context: str) -> list[str]:
     ]
 
 
+def is_same_moment(old: str, new: str) -> bool:
+    """Releases up to 0.8.0 listed messages without their offset from UTC."""
+    return datetime.fromisoformat(old) == datetime.fromisoformat(new)
+
+
 def differences(old: Any, new: Any, where: str) -> Iterator[str]:
     """Yield what of an answer is another now. There may be more fields."""
     if isinstance(old, dict) and isinstance(new, dict):
@@ -74,7 +80,7 @@ def differences(old: Any, new: Any, where: str) -> Iterator[str]:
     elif isinstance(old, list) and isinstance(new, list) and len(old) == len(new):
         for position, (one, other) in enumerate(zip(old, new, strict=True)):
             yield from differences(one, other, f"{where}[{position}]")
-    elif old != new:
+    elif old != new and not (where.endswith(".timestamp") and is_same_moment(old, new)):
         yield f"{where} is {new!r}, was {old!r}"
 
 

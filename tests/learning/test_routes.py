@@ -185,7 +185,7 @@ async def test_export_carries_notes_and_settings_but_no_spending(api, moved, tmp
 
 async def test_documented_examples_work(api, moved):
     for route in ROUTES:
-        if route.needs_read:
+        if route.also_needs == "read":
             assert await api.call(route.method, target(route.path, session_id="b", note_id=moved[1]), route.example)
 
 

@@ -160,8 +160,8 @@ MUTANTS = (
         "learning-profile-of-hidden-sessions",
         "a key for one agent gets the notes of all",
         "engram/recall/context/kinds/profile.py",
-        "return profile.restrict(reach) if reach.is_limited else profile",
-        "return profile",
+        "lambda row: row.is_within(reach) and (asking",
+        "lambda row: (asking",
         (_ROUTES,),
     ),
     Mutant(

@@ -23,8 +23,8 @@ MUTANTS = (
         "admission-private-turn",
         "a private message is recalled as a whole turn",
         "engram/recall/context/admission/rules.py",
-        '(*_MEMORIES, "turn")',
-        "_MEMORIES",
+        '"private", (*_MEMORIES, "turn")',
+        '"private", _MEMORIES',
         ("tests/recall/context/test_admission_rules.py",),
     ),
     Mutant(

@@ -29,6 +29,7 @@ from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, T
 from tests.mutants import (
     of_access,
     of_cells,
+    of_changes,
     of_client,
     of_consensus,
     of_erasure,
@@ -61,6 +62,7 @@ MUTANTS: Sequence[Mutant] = (
     *of_files.MUTANTS,
     *of_ranking.MUTANTS,
     *of_prompts.MUTANTS,
+    *of_changes.MUTANTS,
 )
 
 TEST_S = 20

@@ -28,6 +28,9 @@ TEXT = st.sampled_from(["a cat sat", "the boat sails", "tea at eight", "oil and 
 STAMPS = frozenset(
     {
         "index",
+        "version",
+        "expected_index",
+        "session_key",
         "ref",
         "erased_with",
         "from_index",
@@ -216,7 +219,21 @@ CHAT: Mapping[str, st.SearchStrategy[ApiRequest]] = {
     "rewind_user": st.builds(partial(_rewind_request, "rewind_user"), OWNER, ITEM, st.none() | ITEM),
 }  # fmt: skip
 
+SESSION_CHANGES = st.sampled_from(
+    [{"metadata": {"title": "Tea"}}, {"project": "house"}, {"recall": False}, {"user_id": "bob"}]
+)
+MESSAGE_CHANGES = st.sampled_from([{"content": "tea at ten"}, {"private": True}, {"recall": False}])
+
+CHANGES: Mapping[str, st.SearchStrategy[ApiRequest]] = {
+    "update_session": st.builds(lambda session, change: ApiRequest("update_session", (session,), body=change), SESSION, SESSION_CHANGES),
+    "update_message": st.builds(
+        lambda session, item, change: ApiRequest("update_message", (session, item), body=change), SESSION, ITEM, MESSAGE_CHANGES
+    ),
+    "merge_user": st.builds(lambda owner, other: ApiRequest("merge_user", (owner,), body={"from": other}), OWNER, OWNER),
+}  # fmt: skip
+
 CASES: Mapping[str, st.SearchStrategy[ApiRequest]] = {
+    **CHANGES,
     **KNOWLEDGE,
     **LEARNING,
     **DOCUMENTS,

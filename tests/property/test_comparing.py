@@ -26,7 +26,7 @@ EVENTS = st.sampled_from([[appended("m1")], [deleted("m1")], [appended("m2")], [
 @pytest.fixture(scope="module")
 def report() -> str:
     """Return the report of a property that runs while a deletion keeps the session's `token_count`."""
-    remove_message = vars(messages)["_remove_message"]
+    remove_message = vars(messages)["remove_message"]
 
     def keep_token_count(batch, session, message_id, message) -> None:
         remove_message(batch, session, message_id, message)
@@ -38,7 +38,7 @@ def report() -> str:
         asyncio.run(check_erased_history(entries, every=8))
 
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(messages, "_remove_message", keep_token_count)
+        patch.setattr(messages, "remove_message", keep_token_count)
         with pytest.raises(AssertionError) as failure:
             erasure_changes_nothing()
     return "\n".join([str(failure.value), *failure.value.__notes__])

@@ -79,8 +79,8 @@ async def _compare(limits: Limits, steps: Sequence[Step]) -> None:
                 continue
             who, template = step
             if who == "they":
-                if template.route == "delete_user" and "session_prefix" in limits:
-                    continue  # both have the same users then, so it would erase our sessions, too
+                if template.route in {"delete_user", "merge_user"} and "session_prefix" in limits:
+                    continue  # both have the same users then, so it would erase or move our sessions, too
                 await theirs.send(replace_names(template, strangers))
                 if template.route == "change_learning":  # these settings are the tenant's, and every key may read them
                     await private_owner.send(replace_names(template, strangers))

@@ -90,7 +90,7 @@ async def test_an_answer_has_the_vector_of_its_request_by_the_same_model_until_t
     index = log.append(added(message_id="answer", vectors=b"", shares_previous=True)).index
     store = await open_store(tmp_path)
     await store.apply(log.committed)
-    query = partial(read_message_vectors, model="multilingual", firsts=[(1, 2)])
+    query = partial(read_message_vectors, model="multilingual", firsts=[(1, 2, 0)])
 
     before = await store.run_query(query)
     await store.apply([log.append(deleted("request"))])

@@ -208,10 +208,14 @@ class AsyncEngram:
         user_id: str | None = None,
         agent_id: str | None = None,
         metadata: Mapping[str, Any] | None = None,
+        project: str | None = None,
+        recall: bool | None = None,
     ) -> AsyncSession:
         """Return a session without sending a request. The first write creates it, for this user and agent, if it does not exist."""
         return AsyncSession(
-            self._transport, session_id, {"user_id": user_id, "agent_id": agent_id, "metadata": metadata}
+            self._transport,
+            session_id,
+            {"user_id": user_id, "agent_id": agent_id, "metadata": metadata, "project": project, "recall": recall},
         )
 
     async def create_session(
@@ -221,6 +225,8 @@ class AsyncEngram:
         user_id: str | None = None,
         agent_id: str | None = None,
         metadata: Mapping[str, Any] | None = None,
+        project: str | None = None,
+        recall: bool | None = None,
     ) -> AsyncSession:
         """Create a session, with a generated id if none is given.
 
@@ -228,8 +234,10 @@ class AsyncEngram:
             ConflictError: The id is taken by another session.
         """
         created_id = new_id() if session_id is None else session_id
-        owner = {"user_id": user_id, "agent_id": agent_id, "metadata": metadata}
-        body = encode_json({"session_id": created_id, **owner})
+        owner = {"user_id": user_id, "agent_id": agent_id, "metadata": metadata, "project": project, "recall": recall}
+        body = encode_json(
+            {"session_id": created_id, **{name: value for name, value in owner.items() if value is not None}}
+        )
         await self._transport.request(
             ApiCall(
                 route=routes.CREATE_SESSION, read_response=_read_created_session, body=body, written_ids=[created_id]
@@ -243,6 +251,7 @@ class AsyncEngram:
         *,
         user_id: str | None = None,
         agent_id: str | None = None,
+        project: str | None = None,
         kinds: Sequence[MemoryKind] | None = None,
         top_k: int = 10,
         filter: Filter | Mapping[str, Any] | None = None,  # noqa: A002 - as the API calls it
@@ -258,6 +267,7 @@ class AsyncEngram:
 
         `kinds` names what is ranked together: "messages", "facts", "statements", "notes" and "files". `history` adds statements and
         notes that are no longer true. `relevant_only` leaves out hits that have nothing to do with the question, so there may be none.
+        `project` keeps to the chats of one project, and adds its facts and files.
 
         Raises:
             InvalidError: Neither `user_id` nor `agent_id` is given.
@@ -274,7 +284,9 @@ class AsyncEngram:
             now=now,
             explain=explain,
         )
-        return await self._transport.request(build_owner_search_call(build_owner(user_id, agent_id), params, as_of))
+        return await self._transport.request(
+            build_owner_search_call(build_owner(user_id, agent_id, project), params, as_of)
+        )
 
     async def context(
         self,
@@ -282,6 +294,7 @@ class AsyncEngram:
         *,
         user_id: str | None = None,
         agent_id: str | None = None,
+        project: str | None = None,
         max_tokens: int = 8000,
         format: Format = "text",  # noqa: A002 - as the API calls it
         recall: RecallMode | None = None,
@@ -301,7 +314,7 @@ class AsyncEngram:
     ) -> Context:
         """Return a context from all sessions of a user, an agent, or both, in at most `max_tokens`: for a new conversation.
 
-        `recall` is "strict" for only what is clearly related. "broad" adds the next best as guesses, until the memories have 2 000
+        `project` is the one that the conversation will be in. `recall` is "strict" for only what is clearly related. "broad" adds the next best as guesses, until the memories have 2 000
         tokens, and "full" until the budget is spent. By default the node decides. The items of guesses have `guess`.
         `max_matches` limits the memories besides the guesses. With `long_term_top_k`, `similarity_threshold` or `turns` there are no guesses.
         `today` says whether it begins with the weekday and date; by default it does if `now` is given. To repeat a trace, pass
@@ -321,7 +334,7 @@ class AsyncEngram:
             recall=recall, max_matches=max_matches,
         )  # fmt: skip
         call = build_owner_context_call(
-            build_owner(user_id, agent_id), params, without=without, turns=turns, other_agent_ids=other_agent_ids,
+            build_owner(user_id, agent_id, project), params, without=without, turns=turns, other_agent_ids=other_agent_ids,
             conversation=conversation,
         )  # fmt: skip
         return await self._transport.request(call)
@@ -345,15 +358,17 @@ class AsyncEngram:
         """
         return AsyncDocuments(self._transport, namespace, build_owner(user_id, agent_id))
 
-    def files(self, *, user_id: str | None = None, agent_id: str | None = None) -> AsyncFiles:
-        """Return the files of a user, or those that an agent has for all its users, without sending a request.
+    def files(
+        self, *, user_id: str | None = None, agent_id: str | None = None, project: str | None = None
+    ) -> AsyncFiles:
+        """Return the files of a user or of a user's `project`, or those that an agent has for all its users, without sending a request.
 
         With both ids only `search` works, and covers the files of both.
 
         Raises:
             InvalidError: Neither `user_id` nor `agent_id` is given.
         """
-        return AsyncFiles(self._transport, build_owner(user_id, agent_id))
+        return AsyncFiles(self._transport, build_owner(user_id, agent_id, project))
 
     def user(self, user_id: str) -> AsyncUser:
         """Return a user without sending a request. Begin with its `add`, `context` and `search`."""

@@ -11,18 +11,18 @@ from engram_client.identifiers import is_generated_id
 from engram_client.wire import FactView
 
 
-class _HasFacts(Protocol):
-    async def facts(self) -> list[FactView]: ...
+class _FactReader(Protocol):
+    async def __call__(self) -> list[FactView]: ...
 
 
 async def unpin_fact(
-    transport: AsyncTransport, call: ApiCall[bool], fact: str | FactView, fact_owner: _HasFacts
+    transport: AsyncTransport, call: ApiCall[bool], fact: str | FactView, read_facts: _FactReader
 ) -> bool:
     """Resolve `fact` (an id, a text or a view) to an id, send `call` for it, and return whether the fact existed."""
     fact_id = fact.id if isinstance(fact, FactView) else check_identifier("fact_id", fact)
     if fact_id is fact and not is_generated_id(fact_id):
         with suppress(DeniedError):  # a key that may not read can name a fact by its id only
-            facts = await fact_owner.facts()
+            facts = await read_facts()
             matches = [each.id for each in facts if each.id == fact] or [each.id for each in facts if each.fact == fact]
             if matches:
                 fact_id = matches[0]

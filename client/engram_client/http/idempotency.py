@@ -9,7 +9,7 @@ from engram_client.identifiers import new_id
 
 T = TypeVar("T")
 
-_CHANGING_POSTS: Final = ("/rewind", "/mentions/forget", "/knowledge", "/documents/batch")
+_CHANGING_POSTS: Final = ("/rewind", "/mentions/forget", "/knowledge", "/documents/batch", "/merge")
 
 _BY_POSITION: Final = frozenset({routes.REWIND, routes.DELETE_MESSAGES})
 

@@ -40,7 +40,9 @@ REST_FIELD: Final = "engram_rest"
 
 Earlier versions wrote no such field, and deleted notes without a trace. Their messages show nothing, so that no deleted note returns.
 """
-LEARNING_FIELDS: Final = (SESSION_FIELD, CORRECTIONS_FIELD, REST_FIELD)
+EDITED_FIELD: Final = "engram_edited"
+"""Of such a message: an update has set its text, so it is shown in place of its notes."""
+LEARNING_FIELDS: Final = (SESSION_FIELD, CORRECTIONS_FIELD, REST_FIELD, EDITED_FIELD)
 RESERVED_FIELDS: Final = frozenset({*TOP_LEVEL_FIELDS, *LEARNING_FIELDS, "data", "hash", "created_at", "updated_at"})
 
 NO_USER_LABEL: Final = "%"

@@ -5,7 +5,7 @@ from engram_client.errors import ConflictError, InvalidError
 from engram_client.http import routes
 from engram_client.http.call import ApiCall
 from engram_client.http.responses import was_deleted
-from engram_client.owner_queries import Owner
+from engram_client.owner_queries import Owner, build_owner
 from engram_client.synchronous.knowledge import SESSION_KNOWLEDGE_ROUTES, USER_KNOWLEDGE_ROUTES, Knowledge
 from engram_client.synchronous.transport import Transport
 from engram_client.wire import HitView
@@ -21,13 +21,15 @@ def forget_other_kind(transport: Transport, hit: HitView, owner: Owner) -> bool:
     if hit.kind == "files":
         agent_id = hit.source.agent_id if hit.source and not hit.source.user_id else None
         files = "user.files" if agent_id is None else f"engram.files(agent_id={agent_id!r})"
+        if hit.source and hit.source.project:
+            files = f"engram.files(user_id={hit.source.user_id!r}, project={hit.source.project!r})"
         raise InvalidError(f"a passage cannot be erased alone; {files}.forget({hit.file!r}) erases the whole file")
     holder = hit.session_id
     if not holder:
         holder = (hit.source and hit.source.user_id) or ""
         if owner.get("user_id", holder) != holder:
             raise ConflictError(f"the hit is about user {holder!r}, not {owner['user_id']!r}", code="session_conflict")
-        owner = {}
+        owner = build_owner(None, None, hit.source.project if hit.source else None)
     if hit.kind == "statements":
         knowledge_routes = SESSION_KNOWLEDGE_ROUTES if hit.session_id else USER_KNOWLEDGE_ROUTES
         return _forget_statement(Knowledge(transport, knowledge_routes, holder, owner=owner), hit.id)

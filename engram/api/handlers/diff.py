@@ -25,7 +25,7 @@ from engram.api.schemas.record_versions import (
     view_record_place,
     view_record_version,
 )
-from engram.api.schemas.resources import Counts, FactView, LogIndex, VisibilityName
+from engram.api.schemas.resources import Counts, FactView, LogIndex, SessionView, VisibilityName
 from engram.api.schemas.views import view_fact, view_message, view_session
 from engram.errors import InvalidError, NotFoundError
 from engram.recall.context.layout.sections import SectionName
@@ -99,6 +99,13 @@ class DifferenceView(Struct, kw_only=True):
     from_at: Annotated[str, Meta(description="the time of `from_index`; null: before the first entry")] | None
     to_at: Annotated[str, Meta(description="the time of `to_index`")] | None
     added: Annotated[list[MessageView], Meta(description="new messages, except those deleted since")]
+    edited: Annotated[list[MessageView], Meta(description="earlier messages that were edited, as they are now")]
+    updated: Annotated[
+        SessionView | None,
+        Meta(
+            description="the session as it is now, if its metadata, project, `recall` or owner last changed in between"
+        ),
+    ]
     deleted: Annotated[list[Gone], Meta(description="deleted messages")]
     embedded: Annotated[list[GotVectors], Meta(description="messages that got vectors")]
     pinned: Annotated[list[FactView], Meta(description="new facts")]
@@ -245,7 +252,8 @@ async def compare_user(
         if is_client_session(session.session_id):
             view.sessions.append(view_difference(changes, memory.before, memory.after, from_ms, to_ms))
         elif is_home_session(session.session_id):
-            view.pinned, view.unpinned = list(map(view_fact, changes.pinned)), _view_deletions(changes.unpinned)
+            view.pinned += map(view_fact, changes.pinned)
+            view.unpinned += _view_deletions(changes.unpinned)
         view.changed += [
             ChangedRecord(before=old and view_record_version(session, old), after=view_record_version(session, new))
             for old, new in records.changed
@@ -263,6 +271,7 @@ def view_difference(
     """Return a difference, from one time to another, as clients see it."""
     session_before = None if diff.before is None else view_session(diff.before)
     session_after = view_session(diff.after)
+    is_updated = before.reads.applied_index < (diff.after.changed_index or 0) <= after.reads.applied_index
     return DifferenceView(
         session_id=diff.after.session_id,
         from_index=before.reads.applied_index,
@@ -270,6 +279,8 @@ def view_difference(
         from_at=format_time(from_ms) if from_ms else None,
         to_at=format_time(to_ms) if to_ms else None,
         added=[view_message(row) for row in diff.added],
+        edited=[view_message(row) for row in diff.edited],
+        updated=session_after if is_updated else None,
         deleted=_view_deletions(diff.deleted),
         embedded=[
             GotVectors(id=change.message_id, index=change.log_index, model=change.model) for change in diff.embedded

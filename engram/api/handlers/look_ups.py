@@ -7,7 +7,7 @@ from typing import Annotated, Final
 import msgspec
 from msgspec import Meta, Struct
 
-from engram.api.handlers.context import parse_owner, parse_shared, resolve_time_zone
+from engram.api.handlers.context import parse_owner, parse_project, parse_shared, resolve_time_zone
 from engram.api.handlers.recalls import record_recall
 from engram.api.http.parameters import IdParam, TimeParam
 from engram.api.http.responses import Reply, json_reply
@@ -19,7 +19,7 @@ from engram.api.schemas.context import OtherAgentIds, SharedUsers
 from engram.api.schemas.resources import INDEX_MAX
 from engram.errors import InvalidError
 from engram.limits import check_id
-from engram.recall.context.request import ContextOwner, ContextRequest, FilesMode, PrivateMode, RecallMode
+from engram.recall.context.request import ContextOwner, ContextRequest, FilesMode, PrivateMode, RequestedRecall
 from engram.recall.prompt.look_ups.arguments import ArgumentError, LookUp, parse_look_up
 from engram.recall.prompt.look_ups.definition import PARAMETERS
 from engram.recall.prompt.look_ups.reader import choose_size
@@ -48,6 +48,7 @@ class LookUpBody(Struct, kw_only=True, forbid_unknown_fields=True):
     ) = None
     offset: Annotated[int, Meta(ge=0, description="The `next_offset` of the previous page.")] | None = None
     agent_id: Annotated[IdParam, Meta(description="Only the sessions with this agent; also its files.")] | None = None
+    project: Annotated[IdParam, Meta(description="The project of the chat that asks. Default: none.")] | None = None
     other_agent_ids: OtherAgentIds | None = None
     shared: SharedUsers | None = None
     max_tokens: (
@@ -72,9 +73,13 @@ class LookUpBody(Struct, kw_only=True, forbid_unknown_fields=True):
         ]
         | None
     ) = None
-    recall: Annotated[RecallMode, Meta(description="`strict`: no guesses. Default: `ENGRAM_RECALL_MODE`.")] | None = (
-        None
-    )
+    recall: (
+        Annotated[
+            RequestedRecall,
+            Meta(description="`off`: nothing is found. `strict`: no guesses. Default: `ENGRAM_RECALL_MODE`."),
+        ]
+        | None
+    ) = None
     private: Annotated[PrivateMode, Meta(description="Only with `always` are private messages found.")] | None = None
     files: Annotated[FilesMode, Meta(description="`off`: files are not searched.")] | None = None
     profile: Annotated[bool, Meta(description="False: a model's notes on the messages are not used.")] | None = None
@@ -108,6 +113,7 @@ async def look_up(ctx: QueryContext[AsOfQuery]) -> Reply:
         recall=body.recall or ctx.node.recall_mode,
         private=body.private or "when_asked",
         shared=parse_shared(body.shared),
+        project=parse_project(body.project),
     )
     tokens_max = body.max_tokens or choose_size(arguments, PROMPT_TOKENS)
     result = await ctx.memory.look_up(LookUpRequest(arguments, context, tokens_max, body.limit))

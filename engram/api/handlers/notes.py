@@ -187,7 +187,7 @@ ROUTES: Sequence[Route] = (
     Route("GET", "/users/{user_id}/notes", list_user_notes, needs="read", tag="learning", response=NoteList, problems=_LIST_PROBLEMS),
     Route(
         "PATCH", "/users/{user_id}/notes/{note_id}", correct_user_note, needs="write", tag="learning", request=[NoteCorrection],
-        response=NoteView, also_reads=True, needs_read=True, problems=_CORRECT_PROBLEMS, example=_EXAMPLE,
+        response=NoteView, also_reads=True, also_needs="read", problems=_CORRECT_PROBLEMS, example=_EXAMPLE,
     ),
     Route(
         "DELETE", "/users/{user_id}/notes/{note_id}", forget_user_note, needs="forget", tag="learning",
@@ -199,7 +199,7 @@ ROUTES: Sequence[Route] = (
     ),
     Route(
         "PATCH", "/sessions/{session_id}/notes/{note_id}", correct_session_note, needs="write", tag="learning",
-        request=[NoteCorrection], response=NoteView, also_reads=True, needs_read=True, owner_in_query=True, problems=_CORRECT_PROBLEMS, example=_EXAMPLE,
+        request=[NoteCorrection], response=NoteView, also_reads=True, also_needs="read", owner_in_query=True, problems=_CORRECT_PROBLEMS, example=_EXAMPLE,
     ),
     Route(
         "DELETE", "/sessions/{session_id}/notes/{note_id}", forget_session_note, needs="forget", tag="learning",

@@ -28,8 +28,10 @@ from engram.api.schemas.resources import (
     SearchResults,
 )
 from engram.errors import InvalidError
-from engram.limits import ResponseSizeLimiter, check_text
+from engram.limits import ResponseSizeLimiter, check_id, check_text
+from engram.projections.primary.recall_scope import AskingChat
 from engram.projections.primary.rows import SessionRow
+from engram.projections.primary.wide_scope import narrow_scope
 from engram.recall.context.layout.passage_extraction import PassageFinder
 from engram.recall.context.request import ContextOwner, Scope
 from engram.recall.files.selection import FileScope
@@ -107,7 +109,11 @@ async def _search_owner(context: RequestContext, body: OwnersQuery) -> Reply:
     owner = _parse_search_owner(body)
     parsed = await _parse_search(context, body)
     sessions = await context.memory.search_scope(agent_id=owner.agent_id, user_id=owner.user_id)
-    scope = SearchScope(sessions, owner.user_id, is_everybody=bool(body.everybody), agent_id=owner.agent_id)
+    if body.project is not None:
+        sessions = narrow_scope(sessions, lambda row: row.project == body.project)
+    scope = SearchScope(
+        sessions, owner.user_id, is_everybody=bool(body.everybody), agent_id=owner.agent_id, project=body.project
+    )
     return await _run_search(
         context, parsed, scope, partial(context.memory.infer_owner_time_zone, body.user_id, sessions)
     )
@@ -121,7 +127,7 @@ async def search_files(context: QueryContext[AsOfQuery]) -> Reply:
     files_query = await context.read_body(_files_query_decoder)
     owner = parse_owner(files_query.user_id, files_query.agent_id)
     parsed = await _parse_search(context, OwnersQuery(**msgspec.structs.asdict(files_query), kinds=["files"]))
-    scope = SearchScope((), owner.user_id, agent_id=owner.agent_id)
+    scope = SearchScope((), owner.user_id, agent_id=owner.agent_id, project=files_query.project)
     return await _run_search(context, parsed, scope, partial(context.memory.infer_owner_time_zone, None, ()))
 
 
@@ -136,6 +142,8 @@ class _ParsedSearch(NamedTuple):
 
 async def _parse_search(context: RequestContext, body: SearchQuery | OwnersQuery) -> _ParsedSearch:
     check_text("query", body.query)
+    if isinstance(body, OwnersQuery) and body.project is not None:
+        check_id("project", body.project)
     now_ms = await context.memory.now_ms() if body.now is None else parse_time("now", body.now)
     where, kinds = parse_message_filter(body.filter), body.kinds or DEFAULT_KINDS
     if where is not None and needs_labels(where) and (unlabelled := sorted(UNLABELLED_KINDS.intersection(kinds))):
@@ -235,7 +243,10 @@ async def _read_session_scope(context: RequestContext, session_id: str, scope: S
         sessions = await context.memory.search_scope(agent_id=session.agent_id)
     elif scope == "user" and session.user_id is not None:
         sessions = await context.memory.search_scope(user_id=session.user_id)
-    return SearchScope(sessions, session.user_id, conversation=session, agent_id=session.agent_id)
+    sessions = narrow_scope(sessions, AskingChat.of_session(session).may_recall)
+    return SearchScope(
+        sessions, session.user_id, conversation=session, agent_id=session.agent_id, project=session.project
+    )
 
 
 def _view_hits(hits: Sequence[SearchHit], query: str, characters: int) -> list[HitView]:
@@ -254,6 +265,7 @@ def _view_hit(hit: SearchHit) -> HitView:
     source = HitSource(
         user_id=session.user_id,
         agent_id=session.agent_id,
+        project=session.project,
         session_id=session.session_id or None,
         message_id=message.message_id,
     )

@@ -11,9 +11,10 @@ from engram.api.http.cursors import decode_cursor, encode_cursor
 from engram.api.http.parameters import IdParam
 from engram.api.http.responses import DELETED_HEADER, Reply, json_reply
 from engram.api.http.times import format_time
+from engram.api.http.versions import ETAG, build_etag_headers
 from engram.api.memory.writes import index_or_raise
 from engram.api.owner_check import ANY_OWNER
-from engram.api.query_params import AgentIdParam, AsOfQuery, PageQuery, ReadQuery, UserIdParam
+from engram.api.query_params import AgentIdParam, AsOfQuery, PageQuery, ProjectParam, ReadQuery, UserIdParam
 from engram.api.request_context import QueryContext, RequestContext
 from engram.api.route import ADD_DATA_PROBLEMS, READ_PROBLEMS, WRITE_PROBLEMS, Route
 from engram.api.schemas.resources import (
@@ -47,9 +48,7 @@ async def create_session(context: RequestContext) -> Reply:
     session_id = body.session_id
     if session_id is None:
         session_id = context.access.add_session_prefix(idempotent_id or context.node.new_id())
-    receipt = await context.memory.create_session(
-        session_id, agent_id=body.agent_id, user_id=body.user_id, metadata=body.metadata
-    )
+    receipt = await context.memory.create_session(session_id, msgspec.convert(body, SessionIfNew, from_attributes=True))
     index = index_or_raise("session", session_id, receipt.verdicts[0])
     is_new = receipt.verdicts[0].outcome is Outcome.ACCEPTED
     if context.wants_representation() and (is_new or context.access.has_right("read")):
@@ -65,6 +64,7 @@ class SessionsQuery(PageQuery, frozen=True, kw_only=True):
 
     agent_id: AgentIdParam | None = None
     user_id: UserIdParam | None = None
+    project: ProjectParam | None = None
     prefix: Annotated[IdParam, Meta(description="Only sessions whose id has this prefix.")] | None = None
     order: Annotated[
         Literal["asc", "desc", "active"],
@@ -79,6 +79,8 @@ async def list_sessions(context: QueryContext[SessionsQuery]) -> Reply:
         return await _list_active_sessions(context)
     query, limit = context.query, context.query.limit
     list_key = ("sessions", context.memory.tenant, query.agent_id, query.user_id, *filter(None, [query.prefix]))
+    if query.project is not None:
+        list_key = (*list_key, "project", query.project)
     if query.order == "desc":
         list_key = (*list_key, "desc")
     rows = await context.memory.sessions(
@@ -89,6 +91,7 @@ async def list_sessions(context: QueryContext[SessionsQuery]) -> Reply:
         prefix=query.prefix,
         descending=query.order == "desc",
         of_clients=True,
+        project=query.project,
     )
     next_cursor = encode_cursor(rows[limit - 1].session_key, list_key) if len(rows) > limit else None
     return json_reply(
@@ -102,9 +105,18 @@ async def _list_active_sessions(context: QueryContext[SessionsQuery]) -> Reply:
     """Return a page of sessions by their latest message. A session that gets a new message meanwhile is missing from later pages."""
     query, limit = context.query, context.query.limit
     reach = SessionRestriction(user_id=query.user_id, agent_id=query.agent_id, session_prefix=query.prefix)
-    list_key = ("active sessions", context.memory.tenant, query.user_id, query.agent_id, query.prefix)
+    list_key = (
+        "active sessions",
+        context.memory.tenant,
+        query.user_id,
+        query.agent_id,
+        query.prefix,
+        *filter(None, [query.project]),
+    )
     before = None if query.cursor is None else decode_cursor(query.cursor, list_key)
-    active_sessions = await context.memory.recent.active_sessions(reach, before=before, limit=limit + 1)
+    active_sessions = await context.memory.recent.active_sessions(
+        reach, before=before, limit=limit + 1, project=query.project
+    )
     next_cursor = (
         encode_cursor(active_sessions[limit - 1].last_message_index, list_key) if len(active_sessions) > limit else None
     )
@@ -136,7 +148,7 @@ async def get_session(context: QueryContext[SessionQuery]) -> Reply:
     if context.query.preview and context.query.as_of is None:
         erased_count, later_count = await context.memory.count_erased(row)
         view.erased = ErasedMessages(messages=erased_count, followed_by=later_count)
-    return json_reply(view)
+    return json_reply(view, headers=build_etag_headers(row.version))
 
 
 class OutlinePoint(Struct, kw_only=True):
@@ -252,7 +264,7 @@ ROUTES: Sequence[Route] = (
     ),
     Route(
         "GET", "/sessions/{session_id}", get_session, needs="read", tag="sessions", response=SessionView,
-        problems=["session_not_found", *READ_PROBLEMS],
+        response_headers=[ETAG], problems=["session_not_found", *READ_PROBLEMS],
     ),
     Route(
         "GET", "/sessions/{session_id}/outline", get_outline, needs="read", tag="sessions", response=Outline,

@@ -64,9 +64,12 @@ def restore_offset_plus(text: str) -> str:
     return _SPACE_BEFORE_OFFSET.sub(r"\1+\2", text)
 
 
-def format_time(at_ms: int) -> str:
-    """Return `at_ms` as RFC 3339 in UTC, to the millisecond."""
-    return format_timestamp(at_ms)
+def format_time(at_ms: int, offset_min: int | None = None) -> str:
+    """Return `at_ms` as RFC 3339, to the millisecond: with an offset, or else in UTC."""
+    if offset_min is None:
+        return format_timestamp(at_ms)
+    hours, minutes = divmod(abs(offset_min), 60)
+    return format_local_time(at_ms, f"{'-' if offset_min < 0 else '+'}{hours:02}:{minutes:02}")
 
 
 def format_local_time(at_ms: int, offset_text: str) -> str:

@@ -2,17 +2,19 @@
 
 import asyncio
 from collections.abc import AsyncIterator, Mapping, Sequence
+from functools import partial
 from typing import NamedTuple
 
 from engram.api.auth.rights import Access
 from engram.api.schemas.events import EventPosition, LoggedEvent
 from engram.api.services import NodeServices
 from engram.errors import NotReadyError
-from engram.events import RecallVectorsAdded, UserForgotten
+from engram.events import OwnerChanged, RecallVectorsAdded, UserForgotten
 from engram.projections.entries import LogEntry, decode_entry, has_events
+from engram.projections.primary.queries import session_by_key
 from engram.projections.primary.rows import SessionRow
 from engram.projections.state_machine.fold import DecodedEntry
-from engram.session_ids import is_files_session, is_home_session
+from engram.session_ids import is_named_after_owner
 
 BATCH_ENTRIES = 128
 """Entries read at a time: one call of a thread for some 250 events, short enough not to delay other requests."""
@@ -117,13 +119,13 @@ class TenantEvents:
             matching = await self._filter_visible(matching)
         if not matching:
             return []
-        users = await self._home_users(matching)
+        sessions = await self._read_unnamed_sessions(matching)
         return [
             LoggedEvent(
                 EventPosition(entry.log_index, position, len(entry.events)),
                 event,
                 is_effective,
-                users.get(event.session_id),
+                sessions.get(entry.log_index),
             )
             for entry, verdicts in zip(
                 matching, await self._services.reads.effective_event_flags(matching), strict=True
@@ -133,12 +135,17 @@ class TenantEvents:
             and (event_filter.types is None or type(event).__name__ in event_filter.types)
         ]
 
-    async def _home_users(self, entries: Sequence[DecodedEntry]) -> Mapping[str, str | None]:
-        """Return the users of the homes and files that entries are about, by session id."""
-        session_ids = {entry.events[0].session_id for entry in entries}
-        homes = sorted(each for each in session_ids if is_home_session(each) or is_files_session(each))
-        rows = [await self._services.reads.session(home, self._access.tenant) for home in homes]
-        return {row.session_id: row.user_id for row in rows if row is not None}
+    async def _read_unnamed_sessions(self, entries: Sequence[DecodedEntry]) -> Mapping[int, SessionRow | None]:
+        """Return, by log index, the sessions that entries name only by a hash or a key."""
+        reads, sessions = self._services.reads, dict[int, SessionRow | None]()
+        for log_index, [first, *_] in entries:
+            if is_named_after_owner(first.session_id):
+                sessions[log_index] = await reads.session(first.session_id, first.tenant)
+            elif isinstance(first, OwnerChanged) and first.session_key:
+                sessions[log_index] = await reads.run_query(
+                    partial(session_by_key, session_key=first.session_key), is_small=True
+                )
+        return sessions
 
     async def _filter_visible(self, entries: Sequence[DecodedEntry]) -> list[DecodedEntry]:
         """Return the entries about sessions that the key may see; not those of deleted sessions, whose owner is no longer known."""
@@ -161,7 +168,7 @@ class TenantEvents:
         if isinstance(first, RecallVectorsAdded):  # it changes no memory, and the API has no such type
             return False
         # Keys and tenants have routes of their own.
-        is_memory = bool(first.session_id) or isinstance(first, UserForgotten)
+        is_memory = bool(first.session_id) or isinstance(first, UserForgotten | OwnerChanged)
         return is_memory and first.tenant == self._access.tenant and event_filter.session_id in {None, first.session_id}
 
 

@@ -88,7 +88,7 @@ class TenantNotes(MemoryWriter):
     async def _replace(self, stored: StoredNote, note: Note) -> Receipt:
         draft = RecordDraft(
             stored.note_id, msgspec.json.encode(note).decode(), NOTES_COLLECTION, paths=(), message_id=stored.message.message_id,
-            source_index=stored.message.log_index, expected_index=stored.record.log_index,
+            source_index=stored.message.version, expected_index=stored.record.log_index,
             other_message_ids=stored.record.other_message_ids,
         )  # fmt: skip
         receipt = await self._record_edit(stored.session, stored.message, [draft], {})

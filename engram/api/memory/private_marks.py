@@ -60,6 +60,12 @@ class PrivateMarks(MemoryWriter):
             for draft in drafts
         ]
 
+    async def repeats_private(self, session: SessionRow, edited: MessageRow, draft: MessageDraft) -> bool:
+        """Return whether the new content of a message is an answer that repeats a private message."""
+        return _is_unmarked_answer(draft) and bool(
+            await self._find_repeating([draft], session, session.user_id, edited.ordinal)
+        )
+
     async def write(
         self, session_id: str, sent: Sequence[MessageDraft], marked: Sequence[MessageDraft], write: DraftWriter
     ) -> tuple[Receipt, Sequence[Event]]:

@@ -3,6 +3,9 @@
 from collections.abc import Callable, Iterable, Sequence
 from typing import Final
 
+from msgspec.json import encode
+from msgspec.structs import replace
+
 from engram import commands
 from engram.api.default_sessions import check_default_owner, is_owned_id
 from engram.api.memory.reads import MemoryReader
@@ -75,9 +78,7 @@ class MemoryWriter(MemoryReader):
                 self._check_owner(session, if_new)
                 if session.metadata and session.metadata != if_new.metadata:
                     return await self._record(events), events  # labels that were deleted must not come back by this
-                attributes = SessionIfNew(
-                    user_id=session.user_id, agent_id=session.agent_id, metadata=dict(session.metadata)
-                )
+                attributes = copy_attributes(session)
             else:
                 await self._check_session_id_usable(session_id, if_new)
             receipt = await self._record([*self._build_creation_events(session_id, attributes, at_ms), *events])
@@ -96,13 +97,20 @@ class MemoryWriter(MemoryReader):
             self._check_owner(session, if_new)
 
     def _check_owner(self, session: SessionRow, expected: SessionIfNew) -> None:
-        """Refuse another owner than the session has; fields that `expected` leaves out are not compared."""
+        """Refuse another owner, project or `recall` than the session has; fields that `expected` leaves out are not compared."""
         for name in ("user_id", "agent_id"):
             value, actual = getattr(expected, name), getattr(session, name)
             if value not in {None, actual}:
                 owner = format_owner(actual, may_read=self._access.has_right("read"))
                 raise ConflictError(
                     f"session.{name} is {value!r}, and session {session.session_id!r} has {owner}",
+                    code="session_conflict",
+                )
+        for name in ("project", "recall"):
+            if (value := getattr(expected, name)) not in {None, getattr(session, name)}:
+                raise ConflictError(
+                    f"session.{name} is {encode(value).decode()}, which session {session.session_id!r} does not have; "
+                    "update the session to change it",
                     code="session_conflict",
                 )
 
@@ -124,11 +132,7 @@ class MemoryWriter(MemoryReader):
                 raise ForbiddenError(
                     f"the key can create sessions of the {name} {allowed!r} only, not of {requested!r}"
                 )
-        return SessionIfNew(
-            user_id=reach.user_id or if_new.user_id,
-            agent_id=reach.agent_id or if_new.agent_id,
-            metadata=if_new.metadata,
-        )
+        return replace(if_new, user_id=reach.user_id or if_new.user_id, agent_id=reach.agent_id or if_new.agent_id)
 
     async def _check_session_visible(self, session_id: str) -> None:
         """Raise NotFoundError where the key sees only some sessions, and not this one."""
@@ -156,8 +160,21 @@ class MemoryWriter(MemoryReader):
             agent_id=if_new.agent_id,
             user_id=if_new.user_id,
             metadata=if_new.metadata or {},
+            project=if_new.project,
+            recall=if_new.recall is not False,
             at_ms=at_ms,
         )
+
+
+def copy_attributes(session: SessionRow) -> SessionIfNew:
+    """Return the attributes that would create a session as it is."""
+    return SessionIfNew(
+        user_id=session.user_id,
+        agent_id=session.agent_id,
+        metadata=dict(session.metadata),
+        project=session.project,
+        recall=session.recall,
+    )
 
 
 def index_or_raise(kind: str, identifier: str, verdict: Verdict) -> int:

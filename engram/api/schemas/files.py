@@ -77,5 +77,6 @@ class FilesQuery(Struct, kw_only=True, forbid_unknown_fields=True):
     query: Annotated[NonBlankText, Meta(description="what to look for")]
     user_id: Annotated[Id, Meta(description="the files of this user")] | None = None
     agent_id: Annotated[Id, Meta(description="the files of this agent")] | None = None
+    project: Annotated[Id, Meta(description="also the files of this project of the user")] | None = None
     top_k: Annotated[int, Meta(ge=1, le=200, description="the most results")] | None = DEFAULT_TOP_K
     explain: Annotated[bool, Meta(description="true: explains the rank of each hit")] | None = False

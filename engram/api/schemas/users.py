@@ -2,7 +2,7 @@
 
 from typing import Annotated
 
-from msgspec import Meta, Struct
+from msgspec import Meta, Struct, field
 
 from engram.api.http.common_schemas import Id, NextCursor
 from engram.api.schemas.resources import Count, NonBlankText
@@ -23,6 +23,31 @@ class UserFact(Struct, kw_only=True):
         ]
         | None
     ) = None
+
+
+class RenamedFile(Struct, kw_only=True):
+    """A file that a merge has renamed."""
+
+    old_name: Annotated[str, Meta(description="its name before")]
+    name: Annotated[str, Meta(description="its name now")]
+    project: Annotated[str, Meta(description="the project that it belongs to")] | None
+
+
+class Merge(Struct, kw_only=True, forbid_unknown_fields=True):
+    """The user whose memory is taken over."""
+
+    from_user_id: Annotated[Id, Meta(description="that user, such as a guest who has signed up")] = field(name="from")
+
+
+class MergeDone(Struct, kw_only=True):
+    """What a user has taken over."""
+
+    sessions: Annotated[Count, Meta(description="the number of sessions that were moved")]
+    renamed_files: Annotated[
+        list[RenamedFile],
+        Meta(description="the files that got another name, since the user had a different file under theirs"),
+    ]
+    keys: Annotated[list[Id], Meta(description="ids of the keys that were revoked: they were for the other user only")]
 
 
 class ListedUser(Struct, kw_only=True):

@@ -13,6 +13,7 @@ from engram.cli.progress import ProgressReporter
 from engram.cli.reapply_deletions import PostBackupDeletions, choose_lists
 from engram.errors import ConfigError
 from engram.import_export.backup_format import BackupHeader, BackupReader, BackupTrailer
+from engram.import_export.later_merges import LaterMerges
 from engram.log.consensus.types import Entry
 from engram.log.disk.restore import create_log_file
 from engram.node.storage import STANDALONE_ID
@@ -48,7 +49,7 @@ async def run(config: Config, options: RestoreOptions, progress: ProgressReporte
         ]
         head, tail = await verify_backup(backup, options.decrypt_with, progress)
         deletion_lists = await choose_lists(backup, head, named_lists, options.decrypt_with, progress)
-        later_deletions = PostBackupDeletions(deletion_lists, options.decrypt_with, head, tail)
+        later_deletions = PostBackupDeletions(deletion_lists, options.decrypt_with, head, tail, LaterMerges())
         has_deletions = await later_deletions.check_files(progress)
         # A copy can take hours, during which a node may have started on the folder.
         await asyncio.to_thread(check_data_dir_empty, config)

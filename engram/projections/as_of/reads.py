@@ -162,7 +162,7 @@ class PastReads(SessionReads):
     async def derive_from_messages[ResultT](
         self, session: SessionRow, ordinals: range, derive: Callable[[Sequence[MessageRow]], Sequence[ResultT]]
     ) -> Sequence[ResultT]:
-        """Take the present's cached result: messages never change."""
+        """Take the present's cached result: an edit changes the past, too."""
         return await self.present.derive_from_messages(session, ordinals, derive)
 
     def open_result_cache(self) -> ResultCache:

@@ -6,8 +6,9 @@ library below it, is told which fragments to write and which to drop. Searches g
 
 import logging
 import math
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from datetime import timedelta
+from functools import partial
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
@@ -40,6 +41,8 @@ RANGE_BATCHES: Final = 4
 METADATA_CACHE_BYTES: Final = CACHE_SIZES["lance_metadata"].bytes_max
 INDEX_CACHE_BYTES: Final = CACHE_SIZES["lance_indexes"].bytes_max
 """Lance's two caches, which would take gigabytes if there were enough rows."""
+
+_OWNER_COLUMNS: Final = ("tenant", "session_id", "user_id")
 
 _log = logging.getLogger(__name__)
 
@@ -263,6 +266,27 @@ class LanceTable:
         fragment_ids = fragment_ids_of(row_ids)
         self._rewrite([[each] for each in self.list_fragments() if each.fragment_id in fragment_ids], removed)
 
+    def set_users(self, where: str, users: Mapping[tuple[str, str], str | None]) -> None:
+        """Give the sessions in `users`, by tenant and id, these users in one commit. `where` finds their rows, and may find more."""
+        rows = self.select(_OWNER_COLUMNS, where).to_pydict().values()
+        stale = [
+            row_id for *name, user_id, row_id in zip(*rows, strict=True) if users.get(tuple(name), user_id) != user_id
+        ]
+        if not stale:
+            return
+        self._is_swept = False
+        fragment_ids = fragment_ids_of(stale)
+        groups = [[each] for each in self.list_fragments() if each.fragment_id in fragment_ids]
+        self._rewrite(groups, self.database.arrow.array([], "uint64"), partial(self._replace_users, users))
+
+    def _replace_users(self, users: Mapping[tuple[str, str], str | None], batch: Any) -> Any:
+        rows = zip(*(batch[name].to_pylist() for name in _OWNER_COLUMNS), strict=True)
+        field = self.schema.field("user_id")
+        column = [users.get((tenant, session_id), user_id) for tenant, session_id, user_id in rows]
+        return batch.set_column(
+            self.schema.get_field_index(field.name), field, self.database.arrow.array(column, field.type)
+        )
+
     def compact(self) -> None:
         """Merge small fragments, and split the large ones that earlier versions of engram made."""
         groups = [[fragment] for fragment in self.list_fragments() if fragment.needs_rewriting]
@@ -313,15 +337,17 @@ class LanceTable:
         # An erasure must not depend on an index, which may be damaged.
         return self.dataset.scanner(fragments=fragments, use_scalar_index=False, **options)
 
-    def _rewrite(self, groups: Sequence[Sequence[Fragment]], removed: Any) -> None:
-        """Replace each group of fragments with its rows, except the row ids in `removed`, in one commit."""
+    def _rewrite(
+        self, groups: Sequence[Sequence[Fragment]], removed: Any, change: Callable[[Any], Any] = lambda batch: batch
+    ) -> None:
+        """Replace each group of fragments with its rows, except the row ids in `removed`, in one commit. Each batch passes `change`."""
         old_ids = {fragment.fragment_id for group in groups for fragment in group}
         # A segment has the words and vectors of its fragments. It goes first, so that after a crash none outlives them.
         self._drop_segments([each for each in self._list_segments() if not old_ids.isdisjoint(each.fragment_ids)])
         written = []
         for group in groups:
             remaining = self._read_remaining([fragment.fragment_id for fragment in group], removed)
-            reader = self.database.arrow.RecordBatchReader.from_batches(self.schema, remaining)
+            reader = self.database.arrow.RecordBatchReader.from_batches(self.schema, map(change, remaining))
             written += self._write_fragments(
                 reader, sum(each.rows for each in group), sum(each.size_bytes for each in group)
             )

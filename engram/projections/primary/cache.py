@@ -1,6 +1,6 @@
 """A cache of recently read messages: the next context of a session has mostly the same messages as the last one.
 
-The content of a message never changes, so a cached one is valid until it is deleted. Deleted ones are not looked up, because keys
+A cached message is valid until it is deleted or edited. Deleted ones are not looked up, because keys
 come from indexes that have dropped them. Not thread-safe: used on the event loop only.
 """
 

@@ -7,11 +7,16 @@ from collections.abc import Iterable, Sequence
 
 from engram.disk.bulk import update_or_delete_rows
 from engram.disk.database import Connection
-from engram.projections.state_machine.erasures import Erasure
-from engram.projections.state_machine.state import NO_USER, SessionDeletion, TombstoneSubject
+from engram.projections.state_machine.erasures import Erasure, ErasureKind
+from engram.projections.state_machine.state import NO_USER, SessionDeletion, TombstoneSubject, UserMerge
 from engram.projections.state_machine.users import hash_tombstone_subject
 
 _TO_ERASE = "user_digest = ?1 AND log_index < ?2 AND (?3 = 0 OR at_ms < ?3)"
+_MOVE = """
+UPDATE OR REPLACE deleted_sessions SET user_digest = ?2 WHERE user_digest = ?1 AND log_index < ?3 AND log_index > coalesce((
+  SELECT max(e.log_index) FROM erasures e WHERE e.log_index < ?3 AND kind = ?4 AND subject = ?5
+), 0)
+"""
 
 
 def save(connection: Connection, deletions: Iterable[SessionDeletion]) -> None:
@@ -21,6 +26,12 @@ def save(connection: Connection, deletions: Iterable[SessionDeletion]) -> None:
         for deletion in deletions
     ]
     update_or_delete_rows(connection, "INSERT OR IGNORE INTO deleted_sessions VALUES (?,?,?,?)", rows)
+
+
+def move(connection: Connection, merge: UserMerge) -> None:
+    """Give a merged user's deletions to the new owner, in the caller's transaction; not those that wait to be erased."""
+    values = (*merge, ErasureKind.DELETIONS, merge.former_digest.hex())
+    connection.execute(_MOVE, values)
 
 
 def last_owner_digest(connection: Connection, session: TombstoneSubject) -> bytes | None:

@@ -39,7 +39,7 @@ SELECT v.slot, s.tenant, s.session_id, p.agent_id, p.user_id, m.message_id, m.or
   coalesce(m.occurred_at_ms, m.at_ms), iif(v.chunk = 0, c.text, NULL), {MODEL_SQL}, v.vector, m.slot, c.metadata
 FROM vectors v CROSS JOIN messages m ON m.session_key = v.session_key AND m.ordinal = v.ordinal
 CROSS JOIN contents c ON c.slot = m.slot CROSS JOIN sessions s ON s.session_key = v.session_key
-LEFT JOIN profiles p ON p.session_key = s.session_key
+LEFT JOIN profiles p ON p.profile_slot = s.profile_slot
 WHERE v.slot >= ? AND v.slot < ? ORDER BY v.slot
 """
 """Only the first chunk of a message has its text: a long one has hundreds of chunks, and all are in one entry."""

@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from typing import Final
 
 from engram.disk.database import Connection
-from engram.events import SESSION_ENDING_EVENTS, RecordPut, SessionDeleted
+from engram.events import SESSION_ENDING_EVENTS, OwnerChanged, RecordPut, SessionDeleted
 from engram.projections.primary.load_state import load_batch_state
 from engram.projections.primary.queries import snapshot
 from engram.projections.state_machine.erasures import record_trace_subject
@@ -96,6 +96,8 @@ def list_entries_of_session_id(connection: Connection, *, tenant: str, session_i
 def _entry_event_flags(entry: DecodedEntry, effects: CurrentEffects) -> list[bool]:
     if not entry.events:
         return []
+    if isinstance(entry.events[0], OwnerChanged):  # a refused one is erased
+        return [True]
     session = effects.sessions.get((entry.events[0].tenant, entry.events[0].session_id))
     if session is None or (session.key, entry.log_index) not in effects.effective:
         is_session_deleted = session is None or session.key > entry.log_index

@@ -18,7 +18,7 @@ _LATEST_ITEM_TIMES: Final = ", ".join(
     for kept in ITEM_TABLES.values()
 )
 _LAST_WRITE_TIMES: Final = f"""
-SELECT session_key, tenant, session_id, updated_index, (SELECT user_id FROM profiles p WHERE p.session_key = s.session_key), max(
+SELECT session_key, tenant, session_id, updated_index, (SELECT user_id FROM profiles p WHERE p.profile_slot = s.profile_slot), max(
   created_at_ms,
   coalesce((SELECT at_ms FROM messages m WHERE m.session_key = s.session_key ORDER BY ordinal DESC LIMIT 1), 0),
   {_LATEST_ITEM_TIMES}

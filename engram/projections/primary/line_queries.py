@@ -28,7 +28,7 @@ _LINES_AFTER: Final = f"""
 _SESSIONS: Final = """
 WITH wanted (session_key) AS (VALUES (?))
 SELECT s.session_key, tenant, session_id, agent_id, user_id
-FROM wanted CROSS JOIN sessions s USING (session_key) LEFT JOIN profiles p ON p.session_key = s.session_key
+FROM wanted CROSS JOIN sessions s USING (session_key) LEFT JOIN profiles p ON p.profile_slot = s.profile_slot
 """
 """A query of its own: joined with the lines, it would make SQLite sort them."""
 _WITH_NEW_LINES: Final = f"""

@@ -5,12 +5,19 @@ from collections.abc import Iterable, Mapping
 from typing import Final
 
 from engram.disk.database import Connection
+from engram.projections.state_machine.state import ENTRY_BITS
 
 MESSAGE_ID_SQL: Final = """iif(typeof(stored_id) = 'text', stored_id, lower(
     hex(substr(stored_id, 1, 4)) || '-' || hex(substr(stored_id, 5, 2)) || '-' || hex(substr(stored_id, 7, 2)) || '-'
     || hex(substr(stored_id, 9, 2)) || '-' || hex(substr(stored_id, 11))
   ))"""
 """Reverses `encode_message_id`."""
+
+SAID_INDEX_SQL: Final = f"coalesce(said_index, slot >> {ENTRY_BITS})"
+"""The entry that appended a message."""
+
+VERSION_SQL: Final = f"coalesce(m.edited_index, m.slot >> {ENTRY_BITS})"
+"""The version of a message `m`."""
 
 MODEL_SQL: Final = "(SELECT name FROM models WHERE id = model_id)"
 """The name of the model of a row of `messages`; NULL without vectors."""

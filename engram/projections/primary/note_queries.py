@@ -9,7 +9,7 @@ from typing import Final, NamedTuple
 from engram.disk.database import Connection
 from engram.events import IMPORTED_VERSION, LEARNED_COLLECTION, NOTES_COLLECTION
 from engram.projections.primary import queries, record_queries
-from engram.projections.primary.message_columns import encode_message_id
+from engram.projections.primary.message_columns import SAID_INDEX_SQL, encode_message_id
 from engram.projections.primary.private_exchanges import is_in_private_exchange
 from engram.projections.primary.queries import NO_LIMIT, snapshot
 from engram.projections.primary.rows import MessageRow, NoteRow, RecordRow, SessionRow, message_key
@@ -27,7 +27,7 @@ SELECT count(*), max(slot) FROM sessions s CROSS JOIN records r
 WHERE tenant = ? AND user_hash = ? AND r.session_key = s.session_key AND {_IS_NOTE}
 """
 _SOURCE: Final = f"""
-SELECT ordinal, tokens, occurred_at_ms, at_ms, slot >> {ENTRY_BITS} FROM messages WHERE session_key = ? AND stored_id = ?
+SELECT ordinal, tokens, occurred_at_ms, at_ms, {SAID_INDEX_SQL}, edited_index FROM messages WHERE session_key = ? AND stored_id = ?
 """
 _MARKER: Final = f"""
 FROM records r INDEXED BY records_by_message
@@ -35,9 +35,10 @@ WHERE r.session_key = messages.session_key AND r.message_id = messages.message_i
   AND r.collection = '{LEARNED_COLLECTION}'
 """
 _WAS_READ: Final = f"json_extract(r.value, '$.version') IS NOT '{IMPORTED_VERSION}'"
-_IS_SOURCE: Final = f"private IS NULL AND {HAS_USER_TEXT_SQL}"
+_IS_SOURCE: Final = f"marks IS NULL AND {HAS_USER_TEXT_SQL}"
 _UNREAD: Final = f"""
-FROM messages WHERE session_key = ?1 AND ordinal >= ?2 AND at_ms >= ?3 AND {_IS_SOURCE} AND NOT EXISTS (
+FROM messages WHERE session_key = ?1 AND ordinal >= ?2 AND at_ms >= ?3 AND {_IS_SOURCE}
+AND (SELECT recall FROM sessions WHERE session_key = ?1) AND NOT EXISTS (
   SELECT 1 {_MARKER} AND ?5 IS NULL AND (?4 IS NULL OR json_extract(r.value, '$.version') IS ?4 OR json_extract(r.value, '$.edited'))
     AND (?3 > 0 OR {_WAS_READ})
 ) AND (?5 IS NULL OR EXISTS (SELECT 1 {_MARKER} AND {IS_SKIPPED_SQL} AND r.slot >> {ENTRY_BITS} <= ?5))
@@ -72,7 +73,7 @@ _PAGE_END: Final = (
 )
 _NEW_UNREAD: Final = f"""
 SELECT tenant, session_id, session_key, user_hash, ordinal, at_ms FROM messages CROSS JOIN sessions USING (session_key)
-WHERE slot > ? AND slot <= ? AND at_ms >= ? AND {_IS_SOURCE} AND NOT EXISTS (SELECT 1 {_MARKER}) ORDER BY slot
+WHERE slot > ? AND slot <= ? AND at_ms >= ? AND recall AND {_IS_SOURCE} AND NOT EXISTS (SELECT 1 {_MARKER}) ORDER BY slot
 """
 
 _WISH_KIND: Final = re.compile(r'"kind": ?"wish"')
@@ -199,7 +200,7 @@ def attach_sources(connection: Connection, session: SessionRow, records: Iterabl
             _SOURCE, (session.session_key, encode_message_id(record.message_id or ""))
         ).fetchone()
         if source is not None:
-            ordinal, tokens, occurred_at_ms, at_ms, log_index = source
+            ordinal, tokens, occurred_at_ms, at_ms, log_index, edited_index = source
             message = MessageRow(
                 session_key=session.session_key,
                 ordinal=ordinal,
@@ -213,6 +214,7 @@ def attach_sources(connection: Connection, session: SessionRow, records: Iterabl
                 log_index=log_index,
                 metadata={},
                 embedding="done",
+                edited_index=edited_index,
             )
             if _WISH_KIND.search(record.value):
                 said = queries.messages_at(connection, [message_key(message)])

@@ -10,7 +10,7 @@ from engram.events import owner_hash
 
 type OwnerKind = Literal["user", "agent"]
 
-_SESSIONS_WITH_PROFILES: Final = "sessions s CROSS JOIN profiles p ON p.session_key = s.session_key"
+_SESSIONS_WITH_PROFILES: Final = "sessions s CROSS JOIN profiles p ON p.profile_slot = s.profile_slot"
 
 
 def find_session_owner(connection: Connection, tenant: str, session_id: str, kind: OwnerKind) -> str | None:

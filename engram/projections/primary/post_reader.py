@@ -6,17 +6,15 @@ from itertools import islice
 from operator import attrgetter
 from typing import Final, NamedTuple
 
-import msgspec
 import numpy as np
 
 from engram.disk.database import Connection
 from engram.projections.primary.message_columns import encode_message_id
-from engram.projections.primary.queries import messages_between
+from engram.projections.primary.queries import decode_place, messages_between
 from engram.projections.primary.replies import ANSWER, PERSON, STEP, SYSTEM, Post, describe_post
 from engram.projections.primary.rows import MessageRow
 from engram.projections.primary.turns import IS_REQUEST_SQL
 from engram.projections.state_machine.erased_places import hash_speaker
-from engram.projections.state_machine.state import ErasedMessage
 
 type HasMark = Callable[[MessageRow], bool]
 
@@ -51,7 +49,6 @@ SELECT max(ordinal) FROM (
 )
 """  # noqa: S608 - a constant
 
-_decode_place: Final = msgspec.msgpack.Decoder(ErasedMessage).decode
 _get_ordinal: Final = attrgetter("post.ordinal")
 
 
@@ -165,7 +162,7 @@ def find_ordinal(connection: Connection, session_key: int, message_id: str) -> i
 
 def _describe_erased(ordinal: int, message_id: str, encoded_place: bytes) -> MarkedPost:
     """Up to 0.8.0, a message left no role."""
-    place = _decode_place(encoded_place)
+    place = decode_place(encoded_place)
     kind = ANSWER if place.answer else {None: PERSON, "user": PERSON, "system": SYSTEM}.get(place.role, STEP)
     post = Post(
         ordinal,

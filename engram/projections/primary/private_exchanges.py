@@ -18,16 +18,20 @@ from engram.projections.primary.replies import DISTANCE_MAX, NO_ROW, Booleans, R
 from engram.projections.primary.reply_dependencies import read_with_dependencies
 from engram.projections.primary.rows import MessageRow
 from engram.projections.state_machine.erased_places import hash_speaker
+from engram.projections.state_machine.state import NOT_RECALLED
 
 _SESSION_EXISTS: Final = "SELECT 1 FROM sessions WHERE session_key = ?"
 _ORDINALS: Final = "SELECT ordinal FROM messages WHERE session_key = ? AND ordinal >= ? AND ordinal < ?"
 _FIRST_MARK: Final = """
 SELECT min(ordinal) FROM (
-  SELECT min(ordinal) AS ordinal FROM messages INDEXED BY messages_private WHERE session_key = ?1 AND private = 1
+  SELECT min(ordinal) AS ordinal FROM messages INDEXED BY messages_private WHERE session_key = ?1 AND marks IS NOT NULL
   UNION ALL
   SELECT min(ordinal) FROM tombstones INDEXED BY tombstones_marked WHERE session_key = ?1 AND is_marked = 1
 )
 """
+_FIRST_NOT_RECALLED: Final = f"""
+SELECT min(ordinal) FROM messages INDEXED BY messages_private WHERE session_key = ? AND marks IS NOT NULL AND marks & {NOT_RECALLED}
+"""  # noqa: S608 - a constant
 
 
 class _PrivatePosts(NamedTuple):
@@ -67,6 +71,15 @@ def list_private(connection: Connection, session_key: int, ordinals: range) -> l
     """Return those of the ordinals whose messages are private, or reply to a private one, which may be forgotten by now."""
     rows, replies, marked = _read_private(connection, session_key, ordinals)
     return _list_reached(rows, replies.spread(marked), ordinals) if rows else []
+
+
+def list_not_recalled(connection: Connection, session_key: int, ordinals: range) -> list[int]:
+    """Return those of the ordinals whose messages have `recall: false`, or reply to one that has. All of them are private."""
+    (first,) = connection.execute(_FIRST_NOT_RECALLED, (session_key,)).fetchone()
+    if first is None or first >= ordinals.stop:
+        return []
+    ordinals = range(max(ordinals.start, first), ordinals.stop)
+    return list_marked(connection, session_key, ordinals, lambda message: not message.recall, counts_erased=False)
 
 
 def list_marked(

@@ -11,6 +11,7 @@ from engram.projections.primary.queries import messages_between, snapshot
 from engram.projections.primary.rows import MessageKey, MessageRow
 from engram.projections.primary.session_selection import SessionSelection
 from engram.projections.primary.speaker_role import HAS_USER_TEXT_SQL
+from engram.projections.state_machine.state import PRIVATE
 
 NEARBY_MESSAGES: Final = 16
 """So far back, a model has surely seen a message of its chat."""
@@ -32,7 +33,7 @@ _PRIVATE: Final = "messages m INDEXED BY messages_private"
 _TEXT: Final = "SELECT substr(text, 1, ?) FROM contents WHERE slot = ?"
 _PUBLIC_TEXTS: Final = f"""
 SELECT (SELECT substr(text, 1, {PUBLIC_CHARACTERS_MAX}) FROM contents WHERE contents.slot = messages.slot) FROM messages
-WHERE session_key = ?1 AND ordinal >= ?2 AND ordinal < ?3 AND private IS NULL AND {HAS_USER_TEXT_SQL}
+WHERE session_key = ?1 AND ordinal >= ?2 AND ordinal < ?3 AND marks IS NULL AND {HAS_USER_TEXT_SQL}
 ORDER BY ordinal DESC LIMIT ?4
 """
 
@@ -55,9 +56,9 @@ class PrivateSources(NamedTuple):
 def has_private_messages(connection: Connection, selection: SessionSelection) -> bool:
     """Return whether any of the sessions has a private message. If no session at all has one, none is visited."""
     query = f"""
-    SELECT CASE WHEN EXISTS (SELECT 1 FROM {_PRIVATE} WHERE private = 1) THEN EXISTS (
+    SELECT CASE WHEN EXISTS (SELECT 1 FROM {_PRIVATE} WHERE marks IS NOT NULL) THEN EXISTS (
       SELECT 1 FROM {selection.source} WHERE {selection.condition}
-      AND EXISTS (SELECT 1 FROM {_PRIVATE} WHERE m.session_key = s.session_key AND private = 1)
+      AND EXISTS (SELECT 1 FROM {_PRIVATE} WHERE m.session_key = s.session_key AND marks IS NOT NULL)
     ) END"""
     return bool(connection.execute(query, selection.values).fetchone()[0])
 
@@ -65,14 +66,19 @@ def has_private_messages(connection: Connection, selection: SessionSelection) ->
 def read_private_sources(
     connection: Connection, selection: SessionSelection, position: MessageKey | None
 ) -> PrivateSources:
-    """Return the private messages of the sessions, and the messages before `position`, which is None in a new session."""
+    """Return the private messages of the sessions, and the messages before `position`, which is None in a new session.
+
+    A message that is only not recalled counts in its own session alone, since no other one has seen it.
+    """
+    own_key = 0 if position is None else position[0]
     query = f"""
     SELECT m.session_key, ordinal, role, slot FROM {selection.source}
-    CROSS JOIN {_PRIVATE} ON m.session_key = s.session_key AND private = 1
+    CROSS JOIN {_PRIVATE} ON m.session_key = s.session_key AND marks IS NOT NULL
     WHERE {selection.condition} AND (role != 'assistant' OR tokens BETWEEN 1 AND {ANSWER_TOKENS_MAX})
+    AND (marks & {PRIVATE} OR m.session_key = :own_key)
     ORDER BY role = 'assistant', slot DESC LIMIT {SOURCES_MAX}"""
     with snapshot(connection):
-        texts = _read_texts(connection, connection.execute(query, selection.values).fetchall())
+        texts = _read_texts(connection, connection.execute(query, {**selection.values, "own_key": own_key}).fetchall())
         if position is None:
             return PrivateSources(texts, ())
         session_key, end = position

@@ -1,7 +1,7 @@
 """The vectors of the recall models, one row for each log entry, and the texts that lack them.
 
 A row is blanked when its entry is erased, so a replaced file keeps its vectors for `as_of` as long as it keeps its text. The messages of
-a session get theirs in order: those after a model's last row are pending for it.
+a session get theirs in order: those after a model's last row are pending for it, and so are earlier ones that were edited.
 
 A row with `shares_previous` has no vector: readers take that of the previous message. So erasing a request leaves no copy,
 and its answer then ranks by its built-in vector, like a text that the model cannot read.
@@ -15,6 +15,7 @@ from typing import Final, NamedTuple, get_args
 from engram.disk.bulk import select_by_keys
 from engram.disk.database import Connection
 from engram.events import FILES_COLLECTION, NOTES_COLLECTION, RECALL_VECTOR_BYTES, RecallModelName, Role
+from engram.projections.primary.message_columns import VERSION_SQL
 from engram.projections.primary.record_vectors import RecordVectors, RecordVersion
 from engram.projections.state_machine.state import ENTRY_BITS
 
@@ -29,20 +30,30 @@ _OF_PREVIOUS_MESSAGE: Final = """
 SELECT p.vectors FROM messages request CROSS JOIN recall_vectors p
 ON p.model = v.model AND p.session_key = v.session_key AND likelihood(p.session_key > 0, 1.0) AND p.name = '' AND p.number = request.ordinal
 WHERE request.session_key = v.session_key AND request.ordinal = v.number - 1
+  AND p.slot < v.slot AND p.source_index >= coalesce(request.edited_index, 0)
 """
-"""A deleted message is gone from `messages` at once, while its vector waits for the eraser."""
-_OF_MESSAGES: Final = f"""
-WITH s (session_key, first) AS (VALUES (?,?))
+"""A deleted or edited message is gone from `messages` at once, while its vector waits for the eraser."""
+_MESSAGE_VECTORS: Final = f"""
 SELECT v.session_key, number, v.slot >> {ENTRY_BITS}, iif(shares_previous, coalesce(({_OF_PREVIOUS_MESSAGE}), x''), vectors)
-FROM s CROSS JOIN recall_vectors v ON {_OF_SESSION} AND name = '' AND number >= first
-CROSS JOIN messages m ON m.session_key = v.session_key AND m.ordinal = number
+"""
+_OF_MESSAGE: Final = f"{_OF_SESSION} AND name = '' AND number = m.ordinal AND source_index = {VERSION_SQL}"
+_EDITED_MESSAGES: Final = "messages m INDEXED BY messages_edited"
+_IS_EDITED: Final = "m.session_key = s.session_key AND m.edited_index IS NOT NULL"
+_OF_MESSAGES: Final = f"""
+WITH s (session_key, first, known_index) AS (VALUES (?,?,?))
+{_MESSAGE_VECTORS} FROM s CROSS JOIN recall_vectors v ON {_OF_SESSION} AND name = '' AND number >= first
+CROSS JOIN messages m ON m.session_key = v.session_key AND m.ordinal = number AND source_index = {VERSION_SQL}
+UNION ALL
+{_MESSAGE_VECTORS} FROM s CROSS JOIN {_EDITED_MESSAGES} ON {_IS_EDITED} AND m.ordinal < first
+CROSS JOIN recall_vectors v ON {_OF_MESSAGE} AND v.slot >> {ENTRY_BITS} > known_index
 """
 _OF_VERSION: Final = (
     f"FROM recall_vectors v WHERE model = ? AND session_key = ? AND {_IS_INDEXED} AND name = ? AND source_index = ?"
 )
-_PENDING_MESSAGES: Final = f"""
-m.session_key = s.session_key AND m.tokens > 0
-AND m.ordinal > coalesce((SELECT max(number) FROM recall_vectors v WHERE {_OF_SESSION} AND v.name = ''), -1)
+_LAST_ORDINAL: Final = f"coalesce((SELECT max(number) FROM recall_vectors v WHERE {_OF_SESSION} AND v.name = ''), -1)"
+_PENDING_MESSAGES: Final = f"m.session_key = s.session_key AND m.tokens > 0 AND m.ordinal > {_LAST_ORDINAL}"
+_PENDING_EDITS: Final = f"""
+{_IS_EDITED} AND m.tokens > 0 AND m.ordinal <= {_LAST_ORDINAL} AND NOT EXISTS (SELECT 1 FROM recall_vectors v WHERE {_OF_MESSAGE})
 """
 _OF_RECORD: Final = (
     f"FROM recall_vectors v WHERE {_OF_SESSION} AND v.name = r.name AND source_index = r.slot >> {ENTRY_BITS}"
@@ -54,15 +65,23 @@ AND NOT EXISTS (SELECT 1 {_OF_RECORD} AND is_last)
 _COUNT_PENDING: Final = f"""
 WITH s (session_key) AS (VALUES (?))
 SELECT session_key, (SELECT count(*) FROM messages m WHERE {_PENDING_MESSAGES})
+  + (SELECT count(*) FROM {_EDITED_MESSAGES} WHERE {_PENDING_EDITS})
   + (SELECT count(*) FROM records r INDEXED BY records_by_collection WHERE {_PENDING_RECORDS}) FROM s
 """
+_MESSAGE_TEXTS: Final = (
+    f"SELECT tenant, session_id, m.slot, message_id, role, substr(text, 1, ?3), m.ordinal, m.at_ms, 0, {VERSION_SQL}"
+)
 _NEXT_MESSAGES: Final = f"""
-SELECT tenant, session_id, m.slot, message_id, role, substr(text, 1, ?3), m.ordinal, m.at_ms, 0
-FROM sessions s CROSS JOIN messages m ON {_PENDING_MESSAGES} CROSS JOIN contents c ON c.slot = m.slot
+{_MESSAGE_TEXTS} FROM sessions s CROSS JOIN messages m ON {_PENDING_MESSAGES} CROSS JOIN contents c ON c.slot = m.slot
 WHERE s.session_key = ?1 ORDER BY m.ordinal LIMIT ?2
 """
+_NEXT_EDITS: Final = f"""
+{_MESSAGE_TEXTS} FROM sessions s CROSS JOIN {_EDITED_MESSAGES} ON {_PENDING_EDITS} CROSS JOIN contents c ON c.slot = m.slot
+WHERE s.session_key = ?1 ORDER BY m.edited_index LIMIT ?2
+"""
 _NEXT_RECORDS: Final = f"""
-SELECT tenant, session_id, r.slot, '', NULL, '', 0, 0, (SELECT coalesce(max(number + length(vectors) / {RECALL_VECTOR_BYTES}), 0) {_OF_RECORD})
+SELECT tenant, session_id, r.slot, '', NULL, '', 0, 0, (SELECT coalesce(max(number + length(vectors) / {RECALL_VECTOR_BYTES}), 0) {_OF_RECORD}),
+  r.slot >> {ENTRY_BITS}
 FROM sessions s CROSS JOIN records r INDEXED BY records_by_collection ON {_PENDING_RECORDS} WHERE s.session_key = ? LIMIT ?
 """
 _COUNT_BEFORE: Final = """
@@ -104,6 +123,7 @@ class PendingText(NamedTuple):
     ordinal: int
     at_ms: int
     first_passage: int
+    version: int
 
 
 def has_any(connection: Connection, model: RecallModelName) -> bool:
@@ -119,9 +139,12 @@ def has_any_in(connection: Connection, model: RecallModelName, session_keys: Col
 
 
 def read_message_vectors(
-    connection: Connection, model: RecallModelName, firsts: Sequence[tuple[int, int]]
+    connection: Connection, model: RecallModelName, firsts: Sequence[tuple[int, int, int]]
 ) -> list[tuple[int, int, int, bytes]]:
-    """Return session key, ordinal, log index and vectors of messages, in order; `firsts` are session keys with the first ordinal."""
+    """Return session key, ordinal, log index and vectors of messages, in order.
+
+    Each of `firsts` has a session key, the first ordinal, and a log index after which the vectors of earlier, edited messages count.
+    """
     return sorted(select_by_keys(connection, _OF_MESSAGES.format(model=model), firsts))
 
 
@@ -208,5 +231,6 @@ def list_pending(
 ) -> list[PendingText]:
     """Return the next messages of a session that lack vectors; if there are none, such notes and files."""
     rows = connection.execute(_NEXT_MESSAGES.format(model=model), (session_key, limit, characters_max)).fetchall()
+    rows = rows or connection.execute(_NEXT_EDITS.format(model=model), (session_key, limit, characters_max)).fetchall()
     rows = rows or connection.execute(_NEXT_RECORDS.format(model=model), (session_key, limit)).fetchall()
     return list(map(PendingText._make, rows))

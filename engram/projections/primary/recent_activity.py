@@ -31,6 +31,7 @@ SELECT slot >> {ENTRY_BITS}, (
   {_SELECTED_ID} AND NOT EXISTS (SELECT 1 FROM messages m WHERE m.session_key = t.session_key AND m.ordinal > t.ordinal)
 ) FROM messages t WHERE slot < :before << {ENTRY_BITS} ORDER BY slot DESC
 """
+"""New words of a session's last message count like a new message."""
 _SESSIONS_BACKWARDS: Final = f"""
 SELECT session_key, iif(message_count = 0, ({_SELECTED_ID}), NULL) FROM sessions t WHERE session_key < :before ORDER BY session_key DESC
 """
@@ -48,7 +49,8 @@ WHERE {condition} AND fact_count > 0 ORDER BY +slot DESC LIMIT :limit
 """Without the plus, SQLite 3.40 reads a session's facts upwards but stops as if it read them downwards, and loses the latest."""
 _FACTS_AT: Final = """
 WITH wanted (slot) AS (VALUES (?))
-SELECT slot, user_id, agent_id, fact_id, text, tokens, at_ms FROM wanted CROSS JOIN facts USING (slot) LEFT JOIN profiles USING (session_key)
+SELECT slot, user_id, agent_id, fact_id, text, tokens, at_ms, project FROM wanted CROSS JOIN facts USING (slot)
+CROSS JOIN sessions USING (session_key) LEFT JOIN profiles USING (profile_slot)
 """
 
 FIRST_WALK_ROWS: Final = 256
@@ -85,13 +87,20 @@ class OwnedFact(NamedTuple):
     user_id: str | None
     agent_id: str | None
     fact: FactRow
+    project: str | None = None
 
 
 def active_sessions(
-    connection: Connection, *, tenant: str, reach: SessionRestriction, before: int | None, limit: int
+    connection: Connection,
+    *,
+    tenant: str,
+    reach: SessionRestriction,
+    before: int | None,
+    limit: int,
+    project: str | None = None,
 ) -> list[ActiveSession]:
     """Return the sessions of clients with the latest messages, the latest first; only those whose latest one is before a log index."""
-    selection = select_sessions(tenant, reach, clients_only=True)
+    selection = select_sessions(tenant, reach, clients_only=True).in_project(project)
     selection = selection._replace(
         values={**selection.values, "before": min(PRESENT, PRESENT if before is None else before)}
     )
@@ -126,16 +135,26 @@ def first_and_last_messages(connection: Connection, session_keys: Iterable[int])
         }
 
 
-def latest_facts(connection: Connection, *, tenant: str, reach: SessionRestriction, limit: int) -> list[OwnedFact]:
+def latest_facts(
+    connection: Connection, *, tenant: str, reach: SessionRestriction, limit: int, project: str | None = None
+) -> list[OwnedFact]:
     """Return the facts that were pinned last, the latest first."""
     with snapshot(connection):
         latest = dict(
-            _find_latest(connection, select_sessions(tenant, reach), (_FACTS_BACKWARDS,), _FACTS_SORTED, limit)
+            _find_latest(
+                connection,
+                select_sessions(tenant, reach).in_project(project),
+                (_FACTS_BACKWARDS,),
+                _FACTS_SORTED,
+                limit,
+            )
         )
         rows = select_by_keys(connection, _FACTS_AT, [(slot,) for slot in latest])
     return [
-        OwnedFact(latest[slot], user_id, agent_id, FactRow(fact_id, text, tokens, slot_log_index(slot), at_ms))
-        for slot, user_id, agent_id, fact_id, text, tokens, at_ms in sorted(rows, key=itemgetter(0), reverse=True)
+        OwnedFact(latest[slot], user_id, agent_id, FactRow(fact_id, text, tokens, slot_log_index(slot), at_ms), project)
+        for slot, user_id, agent_id, fact_id, text, tokens, at_ms, project in sorted(
+            rows, key=itemgetter(0), reverse=True
+        )
     ]
 
 

@@ -5,13 +5,13 @@ from typing import Final, Literal, NamedTuple
 from engram.disk.bulk import select_by_keys
 from engram.disk.database import Connection
 from engram.events import Role
-from engram.projections.state_machine.state import slot_log_index
+from engram.projections.primary.message_columns import SAID_INDEX_SQL
 
-_FIRST_MESSAGE_FROM: Final = """
+_FIRST_MESSAGE_FROM: Final = f"""
 WITH wanted (session_key, ordinal) AS (VALUES (?,?))
-SELECT m.ordinal, coalesce(m.occurred_at_ms, m.at_ms), m.slot, m.message_id, m.role, m.tokens FROM wanted w CROSS JOIN messages m ON m.session_key = w.session_key
+SELECT m.ordinal, coalesce(m.occurred_at_ms, m.at_ms), {SAID_INDEX_SQL}, m.message_id, m.role, m.tokens FROM wanted w CROSS JOIN messages m ON m.session_key = w.session_key
 AND m.ordinal = (SELECT min(ordinal) FROM messages WHERE session_key = w.session_key AND ordinal >= w.ordinal)
-"""
+"""  # noqa: S608 - a constant
 _LAST_ORDINAL: Final = "SELECT max(ordinal) FROM messages WHERE session_key = ? AND ordinal < ?"
 
 
@@ -56,10 +56,7 @@ def sample_messages(connection: Connection, session_key: int, next_ordinal: int,
     rows = set(
         select_by_keys(connection, _FIRST_MESSAGE_FROM, list(sample_keys))
     )  # where messages were deleted, several times the next one
-    return [
-        OutlinePoint(ordinal, when_ms, slot_log_index(slot), *columns)
-        for ordinal, when_ms, slot, *columns in sorted(rows)
-    ]
+    return list(map(OutlinePoint._make, sorted(rows)))
 
 
 def session_marks(connection: Connection, session_key: int, next_ordinal: int, parts: int) -> list[SessionMark]:

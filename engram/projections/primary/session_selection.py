@@ -14,7 +14,7 @@ from engram.disk.database import Connection
 from engram.events import SessionRestriction, owner_hash
 from engram.limits import ID_CHARACTERS_MAX
 
-PROFILE_JOIN: Final = "LEFT JOIN profiles p ON p.session_key = s.session_key"
+PROFILE_JOIN: Final = "LEFT JOIN profiles p ON p.profile_slot = s.profile_slot"
 
 LAST_ID: Final = chr(sys.maxunicode) * (ID_CHARACTERS_MAX + 1)
 """No id comes after it: texts are ordered by their code points."""
@@ -48,6 +48,14 @@ class SessionSelection(NamedTuple):
         """Return the selection of those that were created or changed after a log index."""
         condition = f"updated_index > :known_index AND {self.condition}"
         return SessionSelection(self.index_name, condition, {**self.values, "known_index": log_index})
+
+    def in_project(self, project: str | None) -> SessionSelection:
+        """Return the selection of those in a project; with None, of all."""
+        if project is None:
+            return self
+        return SessionSelection(
+            self.index_name, f"{self.condition} AND project = :project", {**self.values, "project": project}
+        )
 
     def count_visited(self, connection: Connection, up_to: int) -> int:
         """Return how many sessions with keys up to a log index reading the selection visits."""

@@ -17,10 +17,10 @@ PARTS_MAX: Final = 8
 
 _MESSAGE: Final = """
 WITH nearby AS (
-  SELECT slot, role FROM messages WHERE session_key = :key
+  SELECT slot, ordinal, role FROM messages WHERE session_key = :key
   AND ordinal <= (SELECT next_ordinal - message_count + :position FROM sessions WHERE session_key = :key) ORDER BY ordinal DESC LIMIT 16)
 SELECT substr(text, 1, :characters) FROM contents
-WHERE slot = (SELECT coalesce(max(slot) FILTER (WHERE role = 'user'), max(slot)) FROM nearby WHERE role <> 'tool')
+WHERE slot = (SELECT slot FROM nearby WHERE role <> 'tool' ORDER BY role = 'user' DESC, ordinal DESC LIMIT 1)
 """
 """What was said last at a position, which counts from the end: the oldest messages expire. Tools write English to everybody."""
 

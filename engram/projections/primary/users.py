@@ -18,7 +18,7 @@ WITH RECURSIVE found (user_hash, place) AS (
 )
 SELECT user_hash, (
   SELECT user_id FROM profiles
-  WHERE session_key = (SELECT min(s.session_key) FROM sessions s WHERE s.tenant = ?1 AND s.user_hash = found.user_hash)
+  WHERE profile_slot = (SELECT s.profile_slot FROM sessions s WHERE s.tenant = ?1 AND s.user_hash = found.user_hash LIMIT 1)
 ) FROM found WHERE user_hash IS NOT NULL
 """
 """Each step finds the next user in the index: a page costs the same, however many sessions the users have."""
@@ -39,7 +39,7 @@ def list_users(connection: Connection, *, tenant: str, after: int, limit: int) -
 
 _ENTRIES: Final = """
 SELECT DISTINCT log_index FROM timeline WHERE log_index > ?4 AND session_key IN (
-  SELECT s.session_key FROM sessions s CROSS JOIN profiles p ON p.session_key = s.session_key
+  SELECT s.session_key FROM sessions s CROSS JOIN profiles p ON p.profile_slot = s.profile_slot
   WHERE s.tenant = ?1 AND s.user_hash = ?2 AND p.user_id = ?3
 ) ORDER BY log_index
 """

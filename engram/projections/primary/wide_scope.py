@@ -2,7 +2,7 @@
 
 # ruff: noqa: S608 - statements are put together from constants; values are always bound
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from typing import Final, overload
 
@@ -36,11 +36,13 @@ class WideScope(Sequence[SessionRow]):
     sessions: Sequence[SessionRow]
     """At first the CHOSEN_SESSIONS with the latest messages."""
     horizon: int = PRESENT
+    covers: Callable[[SessionRow], bool] | None = None
+    """A further condition on its sessions. The counts include those that fail it."""
 
     def including(self, sessions: Iterable[SessionRow]) -> WideScope:
         """Return the same scope, with more of its sessions read."""
         by_key = {row.session_key: row for row in (*sessions, *self.sessions)}
-        return replace(self, sessions=[by_key[key] for key in sorted(by_key)])
+        return replace(self, sessions=list(filter(self.covers, (by_key[key] for key in sorted(by_key)))))
 
     def __len__(self) -> int:
         return len(self.sessions)
@@ -54,6 +56,11 @@ class WideScope(Sequence[SessionRow]):
     def __getitem__(self, position: slice) -> Sequence[SessionRow]: ...
     def __getitem__(self, position: int | slice) -> SessionRow | Sequence[SessionRow]:
         return self.sessions[position]
+
+
+def narrow_scope(scope: Sequence[SessionRow], covers: Callable[[SessionRow], bool]) -> Sequence[SessionRow]:
+    """Return the sessions of a scope that meet a condition. A wide scope also applies it to those that are read later."""
+    return replace(scope, covers=covers).including(()) if isinstance(scope, WideScope) else list(filter(covers, scope))
 
 
 def find_scope(

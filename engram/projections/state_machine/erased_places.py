@@ -11,7 +11,7 @@ from engram.chat_formats.links import hash_link, read_link
 from engram.chat_formats.off_the_record import find_off_the_record
 from engram.chat_formats.tool_use import read_tool_ids
 from engram.events import Role
-from engram.projections.state_machine.state import ErasedMessage
+from engram.projections.state_machine.erasures import ErasedMessage
 
 UNKNOWN_SPEAKER: Final = -1
 """Stands for the name of a public message, of which not even a hash stays. It is nobody's hash."""

@@ -9,7 +9,18 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
 from engram.events import DELETION_EVENTS, Event, MessageEmbedded, TenantDeleted
-from engram.projections.state_machine import facts, keys, messages, recall_vectors, records, sessions, summaries, users
+from engram.projections.state_machine import (
+    edits,
+    facts,
+    keys,
+    messages,
+    owners,
+    recall_vectors,
+    records,
+    sessions,
+    summaries,
+    users,
+)
 from engram.projections.state_machine.erasures import ErasureKind
 from engram.projections.state_machine.rules import (
     CONFLICT,
@@ -25,11 +36,13 @@ from engram.projections.state_machine.state import BatchState, Outcome, RequestR
 RULES: Final[Mapping[type[Event], EventRules[Any]]] = {
     **sessions.RULES,
     **messages.RULES,
+    **edits.RULES,
     **facts.RULES,
     **summaries.RULES,
     **records.RULES,
     **recall_vectors.RULES,
     **users.RULES,
+    **owners.RULES,
     **keys.RULES,
 }
 

@@ -16,6 +16,7 @@ from engram.events import (
     KeyMade,
     KeyRevoked,
     KeysUsed,
+    OwnerChanged,
     RequestAnswered,
     SessionCreated,
     SessionRestriction,
@@ -23,6 +24,7 @@ from engram.events import (
     TenantSet,
     UserForgotten,
     creates_session,
+    is_same_user,
     matches_user_digest,
 )
 from engram.projections.state_machine.key_state import ApiKey, Tenant
@@ -50,10 +52,18 @@ def is_forbidden(batch: BatchState, session: SessionState | None, events: Sequen
         reaches.append(key.reach)
     if isinstance(first, UserForgotten):
         return not all(_covers_all_user_sessions(reach, first) for reach in reaches)
+    if isinstance(first, OwnerChanged):
+        return any(reach.is_limited for reach in reaches)
     if not first.session_id or not any(reach.is_limited for reach in reaches):
         return False
     owner = (session.user_id, session.agent_id) if session is not None else _new_session_owner(events)
-    return owner is not None and not all(reach.allows(first.session_id, *owner) for reach in reaches)
+    return owner is not None and not all(_allows(reach, first, *owner) for reach in reaches)
+
+
+def _allows(reach: SessionRestriction, event: Event, user_id: str | None, agent_id: str | None) -> bool:
+    """The sessions of a merged user live on, although the user's id is erased from the keys that wrote them."""
+    is_own = is_same_user(event.tenant, reach.user_id, user_id)
+    return reach.allows(event.session_id, reach.user_id if is_own else user_id, agent_id)
 
 
 def _creates_session_or_key(event: Event) -> bool:
@@ -64,8 +74,8 @@ def _covers_all_user_sessions(reach: SessionRestriction, event: UserForgotten) -
     """Return whether a key or token gives access to all sessions of the user whom `event` forgets."""
     if not reach.is_limited:
         return True
-    is_same_user = reach.user_id is not None and matches_user_digest(reach.user_id, event.tenant, event.user_digest)
-    return is_same_user and reach.agent_id is reach.session_prefix is None
+    is_own = reach.user_id is not None and matches_user_digest(reach.user_id, event.tenant, event.user_digest)
+    return is_own and reach.agent_id is reach.session_prefix is None
 
 
 def _new_session_owner(events: Sequence[Event]) -> tuple[str | None, str | None] | None:

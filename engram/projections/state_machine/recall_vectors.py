@@ -30,8 +30,8 @@ class _RecallVectorsRules(EventRules[RecallVectorsAdded]):
         session = batch.find_session(event)
         message = session.messages.get(event.message_id) if session and not event.record else None
         record = session.items(RECORD).get(event.record) if session and event.record else None
-        source = message or record
-        if session is None or source is None or slot_log_index(source.slot) != event.source_index:
+        version = message.version if message else record and slot_log_index(record.slot)
+        if session is None or version != event.source_index:
             batch.request_erasure(event, ErasureKind.ENTRY, "", session)
             return Verdict(Outcome.UNKNOWN, 0)
         for message_id in filter(

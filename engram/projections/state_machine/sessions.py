@@ -1,12 +1,23 @@
-"""Sessions: created, shared or made private, and deleted. One that is created again under the same id gets a new key."""
+"""Sessions: created, changed, shared or made private, and deleted. One that is created again under the same id gets a new key."""
 
 from collections.abc import Mapping
 from typing import Any, Final
 
-from engram.events import Event, SessionCreated, SessionDeleted, SessionExpired, VisibilityChanged, optional_user_digest
-from engram.limits import check_session
+from engram.events import (
+    Event,
+    MetadataValue,
+    SessionChanged,
+    SessionCreated,
+    SessionDeleted,
+    SessionExpired,
+    VisibilityChanged,
+    is_same_user,
+    optional_user_digest,
+    resolve_user_digest,
+)
+from engram.limits import check_id, check_session, check_session_attributes
 from engram.projections.state_machine.erasures import ErasureKind
-from engram.projections.state_machine.rules import CONFLICT, NO_OBJECTION, EventRules, StagedEntry
+from engram.projections.state_machine.rules import CONFLICT, DELETED, NO_OBJECTION, EventRules, StagedEntry
 from engram.projections.state_machine.state import (
     BatchState,
     Outcome,
@@ -19,8 +30,25 @@ _VISIBILITY_ITEM: Final = "\x1fvisibility"
 
 
 def is_same_session(session: SessionState, event: SessionCreated) -> bool:
-    """Return whether `event` has the agent, user and metadata that the session was created with."""
-    return (session.agent_id, session.user_id, session.metadata) == (event.agent_id, event.user_id, event.labels)
+    """Return whether `event` has the session's owner, and its attributes unless those have changed: an old export repeats the first."""
+    if session.agent_id != event.agent_id or not is_same_user(event.tenant, session.user_id, event.user_id):
+        return False
+    attributes = session.metadata, session.project, session.recall
+    return session.changed_index is not None or attributes == _get_attributes(event)
+
+
+def former_owner_item(digest: bytes | None) -> str:
+    """Return the name of the tombstone that a change of a session's owner leaves of the former one."""
+    return f"\x1fowner{(digest or b'').hex()}"
+
+
+def get_user_digest(session: SessionState) -> bytes | None:
+    """Return the digest of a session's user, if it has one."""
+    return None if session.user_id is None else resolve_user_digest(session.tenant, session.user_id)
+
+
+def _get_attributes(event: SessionCreated) -> tuple[Mapping[str, MetadataValue], str | None, bool]:
+    return event.labels, event.project, event.recall
 
 
 class _SessionCreatedRules(EventRules[SessionCreated]):
@@ -39,8 +67,17 @@ class _SessionCreatedRules(EventRules[SessionCreated]):
         if created is None:
             staged.ensure_session(event, event)
             return NO_OBJECTION if staged.session is None else self.check(staged.session, event)
-        is_same = (created.agent_id, created.user_id, created.labels) == (event.agent_id, event.user_id, event.labels)
-        return NO_OBJECTION if is_same else CONFLICT
+        is_same_owner = (created.agent_id, created.user_id) == (event.agent_id, event.user_id)
+        return NO_OBJECTION if is_same_owner and _get_attributes(created) == _get_attributes(event) else CONFLICT
+
+    def tombstone_name(self, event: SessionCreated) -> str:
+        return former_owner_item(optional_user_digest(event.tenant, event.user_id))
+
+    def import_outcome(self, session: SessionState | None, event: SessionCreated, deleted_at_ms: int) -> Outcome:
+        """An export from before a change of the owner names the former one."""
+        if session is not None and session.created_at_ms <= event.at_ms <= deleted_at_ms:
+            return Outcome.DUPLICATE
+        return super().import_outcome(session, event, deleted_at_ms)
 
     def had_effect(self, session: SessionState, event: SessionCreated, log_index: int) -> bool | None:  # noqa: ARG002
         return session.key == log_index
@@ -62,8 +99,47 @@ class _SessionCreatedRules(EventRules[SessionCreated]):
             user_id=event.user_id,
             metadata=event.labels,
         )
+        session.project = event.project
+        session.recall = event.recall
         batch.sessions[event.tenant, event.session_id] = session
         batch.mark_updated(session, event)
+        return Verdict(Outcome.ACCEPTED, batch.log_index)
+
+
+class _SessionChangedRules(EventRules[SessionChanged]):
+    """A session got other attributes."""
+
+    keeps_refused_entry = False
+
+    def check_limits(self, event: SessionChanged) -> None:
+        check_id("session_id", event.session_id)
+        check_session_attributes(event)
+
+    def check_without_session(self, event: SessionChanged) -> Verdict:  # noqa: ARG002
+        return DELETED
+
+    def check(self, session: SessionState, event: SessionChanged) -> Verdict:
+        return NO_OBJECTION if event.expected_index in {None, session.version} else CONFLICT
+
+    def check_in_entry(self, staged: StagedEntry, event: SessionChanged) -> Verdict:  # noqa: ARG002
+        return CONFLICT  # it has an entry of its own
+
+    def import_outcome(self, session: SessionState | None, event: SessionChanged, deleted_at_ms: int) -> Outcome:  # noqa: ARG002
+        """The later change wins."""
+        if session is None or session.created_at_ms > event.at_ms:
+            return Outcome.UNKNOWN
+        return Outcome.ACCEPTED if event.at_ms > (session.changed_at_ms or 0) else Outcome.DUPLICATE
+
+    def fold(self, batch: BatchState, event: SessionChanged) -> Verdict:
+        """Replace the attributes."""
+        session = batch.find_session(event)
+        assert session is not None, "it was checked"
+        session.metadata = event.labels
+        session.project = event.project
+        session.recall = event.recall
+        session.changed_at_ms = event.at_ms
+        batch.mark_updated(session, event)
+        batch.mark_changed(session)
         return Verdict(Outcome.ACCEPTED, batch.log_index)
 
 
@@ -138,7 +214,9 @@ def _delete_session(batch: BatchState, event: SessionDeleted | SessionExpired) -
     batch.request_writer_user_erasure(event)
     batch.add_tombstone(event)
     digest = event.user_digest
-    is_owner = session is None or digest == optional_user_digest(session.tenant, session.user_id)
+    if session is not None and session.owned_at_ms is not None:  # the writer may have seen its former owner
+        digest = get_user_digest(session)
+    is_owner = session is None or digest == get_user_digest(session)
     batch.add_session_deletion(event, digest if is_owner else None)
     if session is None:
         return Verdict(Outcome.UNKNOWN, 0)
@@ -149,6 +227,7 @@ def _delete_session(batch: BatchState, event: SessionDeleted | SessionExpired) -
 
 RULES: Mapping[type[Event], EventRules[Any]] = {
     SessionCreated: _SessionCreatedRules(),
+    SessionChanged: _SessionChangedRules(),
     VisibilityChanged: _VisibilityChangedRules(),
     SessionDeleted: _SessionDeletedRules(),
     SessionExpired: _SessionExpiredRules(),

@@ -4,14 +4,25 @@ Keys that are restricted to the user are revoked. The log keeps them with a dige
 still finds them in a redacted log.
 """
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping, Sequence
+from operator import attrgetter
 from typing import Any, Final
 
 import msgspec
 
-from engram.events import Event, KeyMade, UserForgotten, forgotten_user_id, matches_user_digest, owner_hash, user_digest
+from engram.events import (
+    Event,
+    KeyMade,
+    OwnerChanged,
+    UserForgotten,
+    forgotten_user_id,
+    matches_user_digest,
+    owner_hash,
+    user_digest,
+)
 from engram.projections.state_machine.erasures import Erasure, ErasureKind
 from engram.projections.state_machine.rules import EventRules, SessionNeeds
+from engram.projections.state_machine.sessions import get_user_digest
 from engram.projections.state_machine.state import (
     BatchState,
     Outcome,
@@ -36,45 +47,67 @@ class _UserForgottenRules(EventRules[UserForgotten]):
         return Outcome.UNKNOWN  # the import itself decides which sessions this deletes
 
     def fold(self, batch: BatchState, event: UserForgotten) -> Verdict:
-        """Delete all sessions of the user, each with its own erasure and tombstone."""
-        sessions = [session for session in batch.sessions.values() if belongs_to_forgotten_user(session, event)]
-        for session in sessions:
-            del batch.sessions[session.tenant, session.session_id]
-            # The key of the session distinguishes the erasures of this entry.
-            batch.erasures.append(
-                Erasure(
-                    log_index=batch.log_index,
-                    kind=ErasureKind.SESSION,
-                    subject="",
-                    session_key=session.key,
-                    tenant=session.tenant,
-                    session_id=session.session_id,
-                    source_index=session.key,
-                )
-            )
-            if session.loaded_counters is not None:
-                batch.deleted_sessions.append(session)
-        if len(event.graves) > len(sessions):
-            # After a rebuild from an erased log, the long-term store may still have sessions whose ids nothing else has.
-            batch.request_erasure(event, ErasureKind.SESSION, "", None)
-        session_subjects = [TombstoneSubject(session.tenant, session.session_id) for session in sessions]
+        """Delete all sessions of the user."""
+        sessions = list_user_sessions(batch.sessions.values(), event)
+        delete_user_sessions(batch, event, sessions)
         user_subject = user_tombstone_subject(event.tenant, event.user_digest)
-        subjects: list[TombstoneSubject | int] = [user_subject, *session_subjects, *event.graves]
-        batch.tombstones += [Tombstone(subject, event.at_ms, event.clock_back) for subject in subjects]
+        batch.tombstones.append(Tombstone(user_subject, event.at_ms, event.clock_back))
         batch.request_writer_user_erasure(event)
         batch.request_erasure(event, ErasureKind.DELETIONS, event.user_digest.hex(), None, event.made_before_ms or 0)
-        has_keys = _revoke_user_keys(batch, event)
+        has_keys = end_user(batch, event, event.user_digest)
         return Verdict(Outcome.ACCEPTED, batch.log_index) if sessions or has_keys else Verdict(Outcome.UNKNOWN, 0)
 
 
-def belongs_to_forgotten_user(session: SessionState, event: UserForgotten) -> bool:
-    """Return whether `event` deletes the session."""
-    return (
-        session.tenant == event.tenant
-        and session.user_id is not None
-        and user_digest(session.tenant, session.user_id) == event.user_digest
-        and (event.made_before_ms is None or session.created_at_ms < event.made_before_ms)
+def list_user_sessions(sessions: Iterable[SessionState], event: UserForgotten | OwnerChanged) -> list[SessionState]:
+    """Return those of the sessions that belong to the user of `event`, in order of creation."""
+    return sorted(
+        (
+            session
+            for session in sessions
+            if session.tenant == event.tenant
+            and get_user_digest(session) == event.user_digest
+            and (event.made_before_ms is None or (session.owned_at_ms or session.created_at_ms) < event.made_before_ms)
+        ),
+        key=attrgetter("key"),
     )
+
+
+def delete_user_sessions(
+    batch: BatchState, event: UserForgotten | OwnerChanged, sessions: Sequence[SessionState]
+) -> None:
+    """Delete sessions, each with its own erasure and tombstone."""
+    for session in sessions:
+        del batch.sessions[session.tenant, session.session_id]
+        request_session_erasure(batch, ErasureKind.SESSION, session)
+        if session.loaded_counters is not None:
+            batch.deleted_sessions.append(session)
+    if len(event.graves) > len(sessions):
+        # After a rebuild from an erased log, the long-term store may still have sessions whose ids nothing else has.
+        batch.request_erasure(event, ErasureKind.SESSION, "", None)
+    subjects: list[TombstoneSubject | int] = [TombstoneSubject(each.tenant, each.session_id) for each in sessions]
+    batch.tombstones += [Tombstone(subject, event.at_ms, event.clock_back) for subject in (*subjects, *event.graves)]
+
+
+def request_session_erasure(batch: BatchState, kind: ErasureKind, session: SessionState) -> None:
+    """Request an erasure for one of the many sessions that an entry is about. The session's key tells it from the others."""
+    batch.erasures.append(
+        Erasure(
+            log_index=batch.log_index,
+            kind=kind,
+            subject="",
+            session_key=session.key,
+            tenant=session.tenant,
+            session_id=session.session_id,
+            source_index=session.key,
+        )
+    )
+
+
+def end_user(batch: BatchState, event: UserForgotten | OwnerChanged, digest: bytes) -> bool:
+    """Revoke a user's keys, and have the user's id erased from the entries without a session; return whether there were keys."""
+    if not list_user_sessions(batch.sessions.values(), msgspec.structs.replace(event, made_before_ms=None)):
+        batch.request_erasure(event, ErasureKind.NEW_OWNER, digest.hex(), None)
+    return _revoke_user_keys(batch, event.tenant, digest)
 
 
 def hash_tombstone_subject(subject: TombstoneSubject) -> int:
@@ -87,18 +120,16 @@ def user_tombstone_subject(tenant: str, digest: bytes) -> TombstoneSubject:
     return TombstoneSubject(tenant, "", digest.hex())
 
 
-def _revoke_user_keys(batch: BatchState, event: UserForgotten) -> bool:
+def _revoke_user_keys(batch: BatchState, tenant: str, digest: bytes) -> bool:
     """Revoke the keys that are restricted to the user, and remove the user's id from them; return whether there were any."""
     keys = [
         key
         for key in batch.keys.by_id.values()
-        if key.tenant == event.tenant
-        and key.user_id is not None
-        and matches_user_digest(key.user_id, key.tenant, event.user_digest)
+        if key.tenant == tenant and key.user_id is not None and matches_user_digest(key.user_id, key.tenant, digest)
     ]
     for key in keys:
         revoked_index = key.revoked_index or batch.log_index
-        user_id = forgotten_user_id(event.user_digest)
+        user_id = forgotten_user_id(digest)
         batch.keys.put_key(key._replace(user_id=user_id, name=ANONYMIZED_KEY_NAME, revoked_index=revoked_index))
         batch.erasures.append(
             Erasure(
@@ -106,7 +137,7 @@ def _revoke_user_keys(batch: BatchState, event: UserForgotten) -> bool:
                 kind=ErasureKind.KEY,
                 subject=key.key_id,
                 session_key=0,
-                tenant=event.tenant,
+                tenant=tenant,
                 session_id="",
                 source_index=key.made_index,
             )

@@ -3,7 +3,9 @@
 from collections.abc import Mapping, Sequence
 from functools import partial
 
+from engram.projections.primary.private_exchanges import list_not_recalled
 from engram.projections.primary.rows import MessageKey, message_key
+from engram.projections.primary.turns import OrdinalQuery
 from engram.recall.context.admission.evidence import Evidence
 from engram.recall.context.admission.pleas import Pleas, prepare_pleas
 from engram.recall.context.admission.secrets import Secrets
@@ -68,6 +70,7 @@ async def read_evidence(
         partners=await run_on_messages(partial(group_partners, partners, texts), messages),
         shared_users=sources.shared.keys(),
         parents=_find_parents(proposed) if has_remarks else {},
+        not_recalled=await _find_in_private_hits(reads, proposed, list_not_recalled),
     )
 
 
@@ -112,6 +115,12 @@ async def _read_other_speakers(
     finder = inputs.sources.others_finder
     if finder is None or inputs.request.private == "never":
         return set()
+    return await _find_in_private_hits(reads, hits, finder)
+
+
+async def _find_in_private_hits(
+    reads: ContextReads, hits: Sequence[SearchHit], finder: OrdinalQuery
+) -> set[MessageKey]:
     private = sorted((hit for hit in hits if hit.flags & IS_PRIVATE), key=lambda hit: hit.message.ordinal)
     last_hits = {hit.session.session_key: hit for hit in private}
     return {

@@ -20,25 +20,26 @@ from engram.projections.primary.cache import ResultCache
 from engram.projections.primary.conversation import Conversation
 from engram.projections.primary.note_queries import NoteOwner
 from engram.projections.primary.private_exchanges import OtherSpeakersFinder
+from engram.projections.primary.recall_scope import AskingChat
 from engram.projections.primary.rows import FactRow, MessageKey, MessageRow, NoteRow, RecordRow, SessionRow, SummaryRow
 from engram.projections.primary.session_selection import SessionSelection, select_sessions
 from engram.projections.primary.speaker_role import has_user_text
 from engram.projections.primary.turns import is_request
 from engram.projections.primary.utc_offsets import StampedTime
-from engram.projections.primary.wide_scope import WideScope
+from engram.projections.primary.wide_scope import WideScope, narrow_scope
 from engram.recall.context.conversation_reader import (
     LOOK_BACK_MESSAGES,
     ConversationMessages,
     MessageReads,
     read_conversation_messages,
 )
-from engram.recall.context.recent_messages import take_since_last_pause
+from engram.recall.context.recent_messages import take_running_conversation, take_since_last_pause
 from engram.recall.context.request import ContextOwner, ContextRequest, Scope
 from engram.recall.context.selection.query import TURNS_MAX, ContextQuery
 from engram.recall.context.short_term import ConversationReads, ShortTermReads
 from engram.recall.text.small_talk import is_pleasantry, is_small_talk, resembles_small_talk
 from engram.recall.text.times.offsets import choose_unrequested_zone, infer_utc_offset_min, weigh_requested_zone
-from engram.session_ids import home_session_id, is_client_session, is_home_session
+from engram.session_ids import home_session_id, is_client_session, is_default_session, is_home_session
 from engram.util.time_zones import make_fixed_zone
 
 type KnownSessions = Sequence[SessionRow] | None
@@ -138,6 +139,7 @@ class ContextSources(NamedTuple):
     """By their users: those whose sessions are in `scope` and `file_sessions`."""
     others_finder: OtherSpeakersFinder | None = None
     """For the person who has spoken last; None if an app asks outside any conversation."""
+    asking: AskingChat = AskingChat()
 
     def add_shared(self, shared: Mapping[str, SharedMemory]) -> ContextSources:
         """Return the sources with the messages and files of shared memories."""
@@ -252,6 +254,8 @@ class SourceLoader(NamedTuple):
 
     async def load_shared(self, request: ContextRequest, own: ContextSources) -> Mapping[str, SharedMemory]:
         """Return the shared memories by their users. An unknown one is empty, like one of which all is private."""
+        if request.recall == "off":
+            return {}
         asker = request.target if isinstance(request.target, ContextOwner) else own.session
         others = [user_id for user_id in request.shared if asker is None or user_id != asker.user_id]
         return {user_id: await self._load_memory(user_id, request) for user_id in others}
@@ -311,17 +315,39 @@ class SourceLoader(NamedTuple):
         others_finder = _build_others_finder([*conversation.earlier_question, *conversation.recent])
         if request.prompt is None:  # a prompt reads its window by itself
             messages = await self._drop_other_speakers(messages, session, others_finder)
-        agent_id = session.agent_id if request.same_agent else None
-        scope = await self._read_scope(session, request.scope, agent_id)
-        known = scope if request.scope == "user" and agent_id is None else None
-        home = await self._read_home(session.user_id, known)
-        user_sessions = [] if home is None or known is not None else [home]
-        if request.scope == "user":
-            user_sessions += [row for row in scope if row.session_key != session.session_key]
-        return ContextSources(
-            scope=scope,
+        alone = ContextSources(
+            scope=[session],
             time_zone=await self.infer_time_zone(session, conversation.messages, request.time_zone),
-            home=home,
+            home=None,
+            user_sessions=(),
+            own_session_keys=[session.session_key],
+            note_owner=None,
+            session=session,
+            facts=conversation.facts,
+            opening=messages.opening,
+            recent=messages.recent,
+            task=messages.task,
+            latest=conversation.recent,
+            others_finder=others_finder,
+            asking=AskingChat.of_session(session),
+        )
+        if request.recall != "off":
+            return await self._add_memory(alone, session, request)
+        if is_default_session(session.session_id):  # its earlier conversations are the memory
+            return alone._replace(scope=(), own_session_keys=(), recent=take_running_conversation(alone.recent))
+        return alone
+
+    async def _add_memory(self, alone: ContextSources, session: SessionRow, request: ContextRequest) -> ContextSources:
+        agent_id = session.agent_id if request.same_agent else None
+        scope = narrow_scope(await self._read_scope(session, request.scope, agent_id), alone.asking.may_recall)
+        known = scope if request.scope == "user" and agent_id is None else None
+        homes = await self._read_homes(session.user_id, session.project, known)
+        user_sessions = homes if known is None else []
+        if request.scope == "user":
+            user_sessions = [*user_sessions, *(row for row in scope if row.session_key != session.session_key)]
+        return alone._replace(
+            scope=scope,
+            home=_find_general_home(homes),
             user_sessions=user_sessions,
             own_session_keys=[
                 row.session_key
@@ -329,14 +355,9 @@ class SourceLoader(NamedTuple):
                 if row.session_key == session.session_key or (session.user_id and row.user_id == session.user_id)
             ],
             note_owner=find_note_owner(self.tenant, session.user_id, session, known),
-            session=session,
-            facts=conversation.facts,
-            opening=messages.opening,
-            recent=messages.recent,
-            task=messages.task,
-            latest=conversation.recent,
-            file_sessions=await self._read_file_sessions(request, session.user_id, [session.agent_id], known),
-            others_finder=others_finder,
+            file_sessions=await self._read_file_sessions(
+                request, session.user_id, session.project, [session.agent_id], known
+            ),
         )
 
     async def _drop_other_speakers(
@@ -348,31 +369,37 @@ class SourceLoader(NamedTuple):
         return ConversationMessages._make([each for each in part if each.ordinal not in hidden] for part in messages)
 
     async def _load_for_owner(self, owner: ContextOwner, request: ContextRequest) -> ContextSources:
-        sessions, agent_ids = await self._read_owner_sessions(owner), [owner.agent_id, *owner.other_agent_ids]
+        conversation = await self._read_own_conversation(owner, request.conversation)
+        asking = AskingChat(request.project) if conversation is None else AskingChat.of_session(conversation.session)
+        if request.recall == "off":
+            time_zone = await self.infer_owner_time_zone(owner.user_id, (), request.time_zone)
+            return ContextSources((), time_zone, home=None, user_sessions=(), own_session_keys=(), note_owner=None)
+        sessions = narrow_scope(await self._read_owner_sessions(owner), asking.may_recall)
+        agent_ids = [owner.agent_id, *owner.other_agent_ids]
         known = sessions if agent_ids == [None] else None
-        home = await self._read_home(owner.user_id, known)
+        homes = await self._read_homes(owner.user_id, asking.project, known)
         # An agent's sessions have the facts and instructions of many users, and none of those apply.
         own = () if owner.user_id is None else sessions
-        previous_turns = await self._read_previous_turns(owner, request.conversation)
+        previous_turns = (
+            [] if conversation is None else [each for each in conversation.messages if each.role != "system"]
+        )
         return ContextSources(
             scope=request.without.narrow_scope(sessions),
             time_zone=await self.infer_owner_time_zone(owner.user_id, sessions, request.time_zone),
-            home=home,
-            user_sessions=[
-                *([] if home is None else [home]),
-                *(row for row in own if not is_home_session(row.session_id)),
-            ],
+            home=_find_general_home(homes),
+            user_sessions=[*homes, *(row for row in own if not is_home_session(row.session_id))],
             own_session_keys=[row.session_key for row in own],
             note_owner=find_note_owner(self.tenant, owner.user_id, None, known),
             previous_turns=previous_turns,
             others_finder=_build_others_finder(previous_turns) if previous_turns else None,
-            file_sessions=await self._read_file_sessions(request, owner.user_id, agent_ids, known),
+            file_sessions=await self._read_file_sessions(request, owner.user_id, asking.project, agent_ids, known),
+            asking=asking,
         )
 
     async def _load_memory(self, user_id: str, request: ContextRequest) -> SharedMemory:
-        """Of the key's restriction, only that to a user is lifted."""
+        """Of the key's restriction, only that to a user is lifted. A project is one user's, so none of the other's is read."""
         reach = replace(self.reach, user_id=user_id)
-        sessions = await read_sessions_within(self.reads, self.tenant, reach)
+        sessions = AskingChat().select(await read_sessions_within(self.reads, self.tenant, reach))
         file_owners = () if request.files == "off" else list_readable_owners(user_id, [], reach)
         return SharedMemory(
             sessions,
@@ -381,24 +408,30 @@ class SourceLoader(NamedTuple):
             facts=await self.short_term.facts([row for row in sessions if row.fact_count]),
         )
 
-    async def _read_previous_turns(self, owner: ContextOwner, session_id: str | None) -> Sequence[MessageRow]:
-        """Return none for a session that has not begun, or is another user's."""
+    async def _read_own_conversation(self, owner: ContextOwner, session_id: str | None) -> Conversation | None:
+        """Return None for a session that has not begun, or is another user's."""
         found = session_id and await self.short_term.conversation(session_id, self.tenant, TURNS_MAX + 1)
         if not found or not found.session.is_within(self.reach) or owner.user_id not in {None, found.session.user_id}:
-            return ()
-        return [message for message in (*found.earlier_question, *found.recent) if message.role != "system"]
+            return None
+        return found
 
     async def _read_file_sessions(
-        self, request: ContextRequest, user_id: str | None, agent_ids: Sequence[str | None], known: KnownSessions
+        self,
+        request: ContextRequest,
+        user_id: str | None,
+        project: str | None,
+        agent_ids: Sequence[str | None],
+        known: KnownSessions,
     ) -> Sequence[SessionRow]:
-        owners = () if request.files == "off" else list_readable_owners(user_id, agent_ids, self.reach)
+        owners = () if request.files == "off" else list_readable_owners(user_id, agent_ids, self.reach, project)
         return await read_file_sessions(self.reads, self.tenant, owners, known)
 
-    async def _read_home(self, user_id: str | None, known: KnownSessions) -> SessionRow | None:
-        if user_id is None:
-            return None
-        home = await _read_session(self.reads, self.tenant, home_session_id(user_id), known)
-        return home if home is not None and home.is_within(self.reach) else None
+    async def _read_homes(self, user_id: str | None, project: str | None, known: KnownSessions) -> list[SessionRow]:
+        return [
+            home
+            for home in await read_homes(self.reads, self.tenant, user_id, project, known)
+            if home.is_within(self.reach)
+        ]
 
     async def _read_scope(self, session: SessionRow, scope: Scope, agent_id: str | None) -> Sequence[SessionRow]:
         """Return the sessions to search; for a session without agent or user it is the only one. `agent_id` narrows a user's."""
@@ -426,6 +459,10 @@ class SourceLoader(NamedTuple):
         return await read_sessions_within(self.reads, self.tenant, visible)
 
 
+def _find_general_home(homes: Sequence[SessionRow]) -> SessionRow | None:
+    return next((home for home in homes if home.project is None), None)
+
+
 def _build_others_finder(messages: Sequence[MessageRow]) -> OtherSpeakersFinder:
     return OtherSpeakersFinder.for_speaker_of(next(filter(is_request, reversed(messages)), None))
 
@@ -442,6 +479,16 @@ async def read_sessions_within(
     if visible.session_prefix is None:
         return sessions
     return [row for row in sessions if row.is_within(visible)]
+
+
+async def read_homes(
+    reads: ContextReads, tenant: str, user_id: str | None, project: str | None, known: KnownSessions = None
+) -> list[SessionRow]:
+    """Return a user's general home and that of a project, as far as they exist."""
+    if user_id is None:
+        return []
+    session_ids = [home_session_id(user_id, each) for each in dict.fromkeys([None, project])]
+    return [home for session_id in session_ids if (home := await _read_session(reads, tenant, session_id, known))]
 
 
 async def read_file_sessions(

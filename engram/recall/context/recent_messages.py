@@ -13,6 +13,9 @@ from engram.recall.index.session import EPISODE_GAP_MS
 TASK_MESSAGES_MAX = 4
 """A user's request may span several messages; of a longer monologue only the last ones count."""
 
+RUNNING_MESSAGES = 40
+"""A default session never ends, so only its last so many messages are shown without admission."""
+
 
 class LatestTurns(NamedTuple):
     """Where the turn under way and the exchange before it begin. A turn is a user's message with all replies to it."""
@@ -103,6 +106,11 @@ def take_since_last_pause(messages: Sequence[MessageRow]) -> Sequence[MessageRow
         if messages[position].when_ms - messages[position - 1].when_ms > EPISODE_GAP_MS
     )
     return messages[next(starts, 0) :]
+
+
+def take_running_conversation(messages: Sequence[MessageRow]) -> Sequence[MessageRow]:
+    """Return those of a default session's latest messages that are no memory yet."""
+    return take_since_last_pause(messages[-RUNNING_MESSAGES:])
 
 
 def find_current_task(messages: Sequence[MessageRow], recent: Sequence[MessageRow]) -> Sequence[MessageRow]:

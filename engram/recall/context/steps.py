@@ -143,7 +143,7 @@ class ContextSteps:
         owner = inputs.sources.note_owner
         if owner is None or not (inputs.request.include_profile or inputs.request.guess_tokens):
             return NO_PROFILE
-        return await read_profile(self._reads, owner, self.loader.reach)
+        return await read_profile(self._reads, owner, self.loader.reach, inputs.sources.asking)
 
     async def _admit(
         self,

@@ -66,7 +66,11 @@ async def _read_facts(reads: ContextReads, request: LineRequest) -> AsyncIterato
 
 
 async def _read_statements(reads: ContextReads, request: LineRequest) -> AsyncIterator[SessionLines]:
-    homes = {session.user_id: session for session in request.sessions if is_home_session(session.session_id)}
+    homes = {
+        session.user_id: session
+        for session in request.sessions
+        if is_home_session(session.session_id) and session.project is None
+    }
     for session in request.sessions:
         own = await read_statements(reads, session)
         if not own.statements:

@@ -76,7 +76,7 @@ def build_ref(session: SessionRow, row: MessageRow | FactRow | RecordRow | Summa
     key = session.session_key
     match row:
         case MessageRow():
-            return ItemRef("message", key, str(row.ordinal), row.log_index, row.at_ms)
+            return ItemRef("message", key, str(row.ordinal), row.version, row.at_ms)
         case FactRow():
             return ItemRef("fact", key, record_name("facts", row.fact_id), row.log_index, row.at_ms)
         case SummaryRow():

@@ -15,7 +15,6 @@ from engram.projections.primary.private_exchanges import list_marked
 from engram.projections.primary.queries import NO_LIMIT, message_labels, message_texts, messages_at
 from engram.projections.primary.reads import PrimaryReads
 from engram.projections.primary.rows import MessageRow, RecordRow, SessionRow
-from engram.projections.state_machine.state import slot_log_index
 from engram.recall.mentions.items import (
     KIND_BY_COLLECTION,
     Item,
@@ -107,8 +106,8 @@ async def _read_items(reads: PrimaryReads, session: SessionRow, check_cancelled:
 
 def _build_message_items(session: SessionRow, rows: Sequence[Any], whole_rows: Sequence[MessageRow]) -> Iterator[Item]:
     by_ordinal = {row.ordinal: build_message_item(session, row) for row in whole_rows}
-    for ordinal, message_id, role, slot, at_ms, text in rows:
-        ref = ItemRef("message", session.session_key, str(ordinal), slot_log_index(slot), at_ms)
+    for ordinal, message_id, role, version, at_ms, text in rows:
+        ref = ItemRef("message", session.session_key, str(ordinal), version, at_ms)
         yield by_ordinal.get(ordinal) or Item(ref, session, message_id, text or "", role)
 
 

@@ -197,11 +197,15 @@ class RecallModels(RecallCache[_CacheKey, MessageVectors]):
             for position, group in enumerate(groups)
             for row in group
             if current[position].ends.get(row.session_key, 0) < row.next_ordinal
+            or row.deletions  # edits count as those
         }
         if not positions:
             return current
         builds = {position: self._begin_build(keys[position]) for position in set(positions.values())}
-        firsts = [(key, current[position].ends.get(key, 0)) for key, position in positions.items()]
+        firsts = [
+            (key, current[position].ends.get(key, 0), current[position].log_index)
+            for key, position in positions.items()
+        ]
         query = partial(recall_vectors.read_message_vectors, model=model, firsts=firsts)
         found = await self._reads.run_query(query, is_small=True)
         for position, rows in groupby(found, lambda row: positions[row[0]]):

@@ -15,6 +15,7 @@ from engram.events import (
     Event,
     FactUnpinned,
     MessageDeleted,
+    MessageEdited,
     MessageEmbedded,
     MessagesSummarized,
     RecordDeleted,
@@ -66,6 +67,8 @@ class SessionDiff(NamedTuple):
     """None: the session did not exist yet."""
     after: SessionRow
     added: list[MessageRow]
+    edited: list[MessageRow]
+    """Earlier messages, as they are now."""
     deleted: Mapping[str, int]
     """Message id -> log index of its deletion."""
     embedded: list[EmbeddingChange]
@@ -121,6 +124,8 @@ async def diff_user(
             change_count += len(log_indexes)
             _check_change_count(change_count, "user")
             changed.append(session)
+        elif before.applied_index < session.version <= after.applied_index:  # a change of the owner is in no timeline
+            changed.append(session)
     size = ResponseSizeLimiter(_SIZE_LIMIT_ADVICE)
     diffs = [
         (
@@ -164,6 +169,7 @@ async def _diff_session_row(
 ) -> SessionDiff:
     earlier_session = await before.session(session.session_id, session.tenant)
     embedded: list[EmbeddingChange] = []
+    edited_ids: dict[str, None] = {}
     deleted: dict[str, int] = {}
     unpinned: dict[str, int] = {}
     summarized: list[SummaryChange] = []
@@ -175,6 +181,8 @@ async def _diff_session_row(
                 embedded.append(EmbeddingChange(event.message_id, index, event.model))
             case MessagesSummarized() if index <= after.applied_index:
                 summarized.append(SummaryChange(event.summary_id, index, event.text, event.message_ids))
+            case MessageEdited() if index <= after.applied_index:
+                edited_ids[event.message_id] = None
             case MessageDeleted():
                 deleted[event.message_id] = index
             case FactUnpinned():
@@ -183,15 +191,12 @@ async def _diff_session_row(
                 pass
     pinned = [fact for fact in await after.facts(session.session_key) if fact.log_index > before.applied_index]
     size.add(*(fact.text for fact in pinned), *(summary.text for summary in summarized))
+    first_added = 0 if earlier_session is None else earlier_session.next_ordinal
     return SessionDiff(
         before=None if earlier_session is None else await before.session_with_past_counts(earlier_session),
         after=await after.session_with_past_counts(session),
-        added=[
-            row
-            async for row in _iter_added_messages(
-                after, session, -1 if earlier_session is None else earlier_session.next_ordinal - 1, size
-            )
-        ],
+        added=[row async for row in _iter_added_messages(after, session, first_added - 1, size)],
+        edited=await _read_edited_messages(before, session, edited_ids, size),
         deleted=_deletions_up_to(after.applied_index, deleted),
         embedded=embedded,
         pinned=pinned,
@@ -286,6 +291,17 @@ async def _iter_decoded_batches(log: ReadableLog, log_indexes: Sequence[int]) ->
             yield batch
             batch, size_bytes = [], 0
     yield batch
+
+
+async def _read_edited_messages(
+    before: PastReads, session: SessionRow, message_ids: Collection[str], size: ResponseSizeLimiter
+) -> list[MessageRow]:
+    messages = []
+    for message_id in message_ids:
+        if (message := await before.message(session.session_key, message_id)) is not None:
+            size.add(message.text, message.data, message.original)
+            messages.append(message)
+    return messages
 
 
 async def _iter_added_messages(

@@ -22,7 +22,13 @@ from engram.recall.context.threads import run_packing
 from engram.recall.prompt.arguments import build_arguments
 from engram.recall.prompt.budget import Reservation, Stock, divide_budget, is_short, measure_shared_room
 from engram.recall.prompt.chat.chat import WINDOW_COUNT_MAX, Chat, OpenTurn, prepare_chat
-from engram.recall.prompt.chat.history import follow_links, mark_old_turns, mark_other_speakers, read_history
+from engram.recall.prompt.chat.history import (
+    drop_earlier_conversations,
+    follow_links,
+    mark_old_turns,
+    mark_other_speakers,
+    read_history,
+)
 from engram.recall.prompt.chat.sensitive_turns import SensitiveMessageFinder
 from engram.recall.prompt.chat.turns import ChatTurnReader
 from engram.recall.prompt.memory.first_block import FirstBlockBuilder
@@ -91,6 +97,8 @@ async def draft_prompt(turns: ChatTurnReader, request: ContextRequest, prompt: P
     sources = await _load_sources(steps, request, turn.question)
     messages_max = 4 * (prompt.window_count or WINDOW_COUNT_MAX)
     history = await read_history(steps.loader.reads, sources, turn.question, max_tokens, messages_max)
+    if request.recall == "off":
+        history = drop_earlier_conversations(history, sources.session)
     history = history._replace(messages=[recover_words(each, steps.tokens.count) for each in history.messages])
     history = await mark_old_turns(history, steps, sources.session, request.private)
     history = await mark_other_speakers(history, steps, sources)

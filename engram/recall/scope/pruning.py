@@ -318,7 +318,8 @@ def _build_lance_scope(sessions: Sequence[SessionRow], matching: Sequence[Sessio
     users = {session.user_id for session in sessions}
     agent_id = agents.pop() if len(agents) == 1 else None
     user_id = users.pop() if len(users) == 1 else None
-    if len(matching) < len(sessions) or user_id is None:
+    may_have_former_owner = any(session.owned_at_ms for session in sessions)  # the store's rows change a little later
+    if len(matching) < len(sessions) or user_id is None or may_have_former_owner:
         return SearchScope(tenant, session_ids=[session.session_id for session in matching])
     return SearchScope(tenant, agent_id=agent_id, user_id=user_id)
 

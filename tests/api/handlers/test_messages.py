@@ -71,10 +71,11 @@ async def test_all_fields_of_a_message_are_returned(http: ClientSession) -> None
         "role": "user",
         "content": "hello there",
         "name": "Ann",
-        "timestamp": "2026-04-01T08:00:00.000Z",
+        "timestamp": "2026-04-01T10:00:00.000+02:00",
         "created_at": "2026-05-01T00:00:00.000Z",
         "tokens": 2,
         "index": 1,
+        "version": 1,
         "embedding": "done",
         "metadata": {"lang": "en", "n": 1.5},
     }

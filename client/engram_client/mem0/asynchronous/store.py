@@ -1,6 +1,7 @@
 """The methods of mem0's `Memory`, implemented with documents."""
 
 from collections.abc import AsyncIterator, Mapping, Sequence
+from contextlib import suppress
 from itertools import count
 from types import TracebackType
 from typing import Any, Self
@@ -13,11 +14,11 @@ from engram_client.document_batches import BATCH_OPS_MAX, OFFSET_MAX, SEARCH_LIM
 from engram_client.errors import ConflictError, DeniedError, InvalidError, NotFoundError, RequestError
 from engram_client.identifiers import new_id
 from engram_client.long_texts import fit_query
-from engram_client.mem0.asynchronous.notes import AsyncMem0Learner, AsyncMem0Notes, Purpose, erase_messages
+from engram_client.mem0.asynchronous.notes import AsyncMem0Learner, AsyncMem0Notes, Purpose
 from engram_client.mem0.documents import (
     APP_ID_FIELD,
     CORRECTIONS_FIELD,
-    LEARNING_FIELDS,
+    EDITED_FIELD,
     OWNER_FIELDS,
     REST_FIELD,
     REST_ID,
@@ -359,9 +360,12 @@ class AsyncMem0Store:
         if document is None or location is None:
             raise _not_found_error(memory_id)
         payload = stamp_payload({**document.value, **changes})
-        if "data" in changes and SESSION_FIELD in payload:  # a message cannot change, so this becomes a plain memory
-            await erase_messages(self.client.session(payload[SESSION_FIELD]), [document.key])
-            payload = {name: value for name, value in payload.items() if name not in LEARNING_FIELDS}
+        if "data" in changes and SESSION_FIELD in payload:
+            with suppress(NotFoundError):  # its session has expired
+                await self.client.session(payload[SESSION_FIELD]).update_message(document.key, changes["data"])
+            payload = {
+                name: value for name, value in payload.items() if name not in {CORRECTIONS_FIELD, REST_FIELD}
+            } | {EDITED_FIELD: True}
         index = [
             *INDEXED_FIELDS,
             *(name for name in (CORRECTIONS_FIELD, REST_FIELD) if isinstance(payload.get(name), str)),

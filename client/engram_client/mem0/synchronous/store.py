@@ -2,6 +2,7 @@
 """The methods of mem0's `Memory`, implemented with documents."""
 
 from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
 from itertools import count
 from types import TracebackType
 from typing import Any, Self
@@ -15,7 +16,7 @@ from engram_client.long_texts import fit_query
 from engram_client.mem0.documents import (
     APP_ID_FIELD,
     CORRECTIONS_FIELD,
-    LEARNING_FIELDS,
+    EDITED_FIELD,
     OWNER_FIELDS,
     REST_FIELD,
     REST_ID,
@@ -48,7 +49,7 @@ from engram_client.mem0.documents import (
     view_rest_as_document,
 )
 from engram_client.mem0.filters import NODE_VALUES_MAX, PLATFORM_ONLY_FIELDS, MemoryFilter
-from engram_client.mem0.synchronous.notes import Mem0Learner, Mem0Notes, Purpose, erase_messages
+from engram_client.mem0.synchronous.notes import Mem0Learner, Mem0Notes, Purpose
 from engram_client.synchronous.client import Engram
 from engram_client.synchronous.documents import Documents
 from engram_client.wire import DocumentHitView, DocumentView, NoteView
@@ -356,9 +357,12 @@ class Mem0Store:
         if document is None or location is None:
             raise _not_found_error(memory_id)
         payload = stamp_payload({**document.value, **changes})
-        if "data" in changes and SESSION_FIELD in payload:  # a message cannot change, so this becomes a plain memory
-            erase_messages(self.client.session(payload[SESSION_FIELD]), [document.key])
-            payload = {name: value for name, value in payload.items() if name not in LEARNING_FIELDS}
+        if "data" in changes and SESSION_FIELD in payload:
+            with suppress(NotFoundError):  # its session has expired
+                self.client.session(payload[SESSION_FIELD]).update_message(document.key, changes["data"])
+            payload = {
+                name: value for name, value in payload.items() if name not in {CORRECTIONS_FIELD, REST_FIELD}
+            } | {EDITED_FIELD: True}
         index = [
             *INDEXED_FIELDS,
             *(name for name in (CORRECTIONS_FIELD, REST_FIELD) if isinstance(payload.get(name), str)),

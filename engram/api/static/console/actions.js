@@ -71,12 +71,13 @@ function renderUndoableButton(title, subject, action) {
  *
  * @param {string[][]} paths
  * @param {string} text
+ * @param {import("./api.js").Parameters} [parameters]
  */
-export function renderForgetButton(paths, text) {
+export function renderForgetButton(paths, text, parameters) {
   return renderUndoableButton(
     "Forget this",
     text,
-    () => Promise.all(paths.map((path) => request(path, { method: "DELETE" }))),
+    () => Promise.all(paths.map((path) => request(path, { method: "DELETE", parameters }))),
   );
 }
 

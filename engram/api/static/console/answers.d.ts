@@ -146,7 +146,8 @@ export interface ContextBody {
   rerank?: boolean | null;
   profile?: boolean | null;
   files?: "always" | "off" | "relevant" | null;
-  recall?: "broad" | "full" | "strict" | null;
+  recall?: "broad" | "full" | "off" | "strict" | null;
+  project?: string | null;
   max_matches?: number | null;
   prompt?: "anthropic" | "openai" | "responses" | null;
   system?: string | null;
@@ -237,6 +238,8 @@ export interface DifferenceView {
   from_at: string | null;
   to_at: string | null;
   added: MessageView[];
+  edited: MessageView[];
+  updated: SessionView | null;
   deleted: Gone[];
   embedded: GotVectors[];
   pinned: FactView[];
@@ -406,13 +409,14 @@ export interface EventPage {
 export interface EventView {
   index: number;
   position: number;
-  type: "FactPinned" | "FactUnpinned" | "MessageAppended" | "MessageDeleted" | "MessageEmbedded" | "MessagesSummarized" | "RecordDeleted" | "RecordPut" | "SessionCreated" | "SessionDeleted" | "SessionExpired" | "UserForgotten" | "VisibilityChanged" | "WorkAbandoned";
+  type: "FactPinned" | "FactUnpinned" | "MessageAppended" | "MessageDeleted" | "MessageEdited" | "MessageEmbedded" | "MessagesSummarized" | "OwnerChanged" | "RecordDeleted" | "RecordPut" | "SessionChanged" | "SessionCreated" | "SessionDeleted" | "SessionExpired" | "UserForgotten" | "VisibilityChanged" | "WorkAbandoned";
   at: string;
   session_id: string;
   namespace?: string[];
   refused?: boolean;
   agent_id?: string;
   user_id?: string;
+  project?: string;
   message_id?: string;
   fact_id?: string;
   summary_id?: string;
@@ -427,6 +431,8 @@ export interface EventView {
   original?: unknown;
   utc_offset_min?: number;
   private?: boolean;
+  recall?: boolean;
+  blank?: boolean;
   source_index?: number;
   model?: string;
   dimension?: number;
@@ -542,6 +548,7 @@ export interface FilesQuery {
   query: string;
   user_id?: string | null;
   agent_id?: string | null;
+  project?: string | null;
   top_k?: number | null;
   explain?: boolean | null;
 }
@@ -584,6 +591,7 @@ export interface FoundFact {
   session_id: string | null;
   user_id: string | null;
   agent_id: string | null;
+  project: string | null;
 }
 
 export interface FoundFacts {
@@ -629,6 +637,7 @@ export interface HitExplained {
 export interface HitSource {
   user_id?: string | null;
   agent_id?: string | null;
+  project?: string | null;
   session_id?: string | null;
   message_id?: string | null;
 }
@@ -700,6 +709,7 @@ export interface Item {
   text?: string | null;
   user_id?: string | null;
   agent_id?: string | null;
+  project?: string | null;
   guess?: boolean;
   masked?: boolean;
   shared_by?: string | null;
@@ -841,11 +851,12 @@ export interface LookUpBody {
   read?: string | null;
   offset?: number | null;
   agent_id?: string | null;
+  project?: string | null;
   other_agent_ids?: string[] | null;
   shared?: string[] | null;
   max_tokens?: number | null;
   limit?: number | null;
-  recall?: "broad" | "full" | "strict" | null;
+  recall?: "broad" | "full" | "off" | "strict" | null;
   private?: "always" | "never" | "when_asked" | null;
   files?: "always" | "off" | "relevant" | null;
   profile?: boolean | null;
@@ -928,6 +939,24 @@ export interface MentionsGone {
   kept: number;
 }
 
+export interface Merge {
+  from: string;
+}
+
+export interface MergeDone {
+  sessions: number;
+  renamed_files: RenamedFile[];
+  keys: string[];
+}
+
+export interface MessageChange {
+  content?: string | Record<string, unknown>[];
+  metadata?: Record<string, string | number | boolean | unknown[] | null> | null;
+  data?: unknown;
+  private?: boolean;
+  recall?: boolean;
+}
+
 export interface MessageDone {
   id: string;
   index: number;
@@ -958,6 +987,8 @@ export interface MessageView {
   data?: unknown;
   original?: unknown;
   private?: boolean;
+  recall?: boolean;
+  version: number;
   reply_to?: string | null;
   exchange?: ExchangeView;
 }
@@ -1056,6 +1087,8 @@ export interface NewSession {
   agent_id?: string | null;
   user_id?: string | null;
   metadata?: Record<string, string | number | boolean | unknown[] | null> | null;
+  project?: string | null;
+  recall?: boolean | null;
 }
 
 export interface NewStatement {
@@ -1153,6 +1186,7 @@ export interface OwnersQuery {
   rerank?: boolean | null;
   kinds?: ("facts" | "files" | "messages" | "notes" | "statements")[] | null;
   history?: boolean | null;
+  project?: string | null;
   user_id?: string | null;
   agent_id?: string | null;
   everybody?: boolean | null;
@@ -1194,7 +1228,8 @@ export interface PromptBody {
   rerank?: boolean | null;
   profile?: boolean | null;
   files?: "always" | "off" | "relevant" | null;
-  recall?: "broad" | "full" | "strict" | null;
+  recall?: "broad" | "full" | "off" | "strict" | null;
+  project?: string | null;
   max_matches?: number | null;
   system?: string | null;
   cache_markers?: boolean | null;
@@ -1305,6 +1340,12 @@ export interface RelatedView {
   current: boolean;
 }
 
+export interface RenamedFile {
+  old_name: string;
+  name: string;
+  project: string | null;
+}
+
 export interface ReplacedNote {
   id: string;
   text: string;
@@ -1360,6 +1401,13 @@ export interface SearchResults {
   explain?: ScopeExplained | null;
 }
 
+export interface SessionChange {
+  metadata?: Record<string, string | number | boolean | unknown[] | null> | null;
+  project?: string | null;
+  recall?: boolean;
+  user_id?: string;
+}
+
 export interface SessionContextBody {
   max_tokens?: number | null;
   similarity_threshold?: number | null;
@@ -1373,7 +1421,8 @@ export interface SessionContextBody {
   rerank?: boolean | null;
   profile?: boolean | null;
   files?: "always" | "off" | "relevant" | null;
-  recall?: "broad" | "full" | "strict" | null;
+  recall?: "broad" | "full" | "off" | "strict" | null;
+  project?: string | null;
   max_matches?: number | null;
   prompt?: "anthropic" | "openai" | "responses" | null;
   system?: string | null;
@@ -1392,6 +1441,8 @@ export interface SessionIfNew {
   user_id?: string | null;
   agent_id?: string | null;
   metadata?: Record<string, string | number | boolean | unknown[] | null> | null;
+  project?: string | null;
+  recall?: boolean | null;
 }
 
 export interface SessionList {
@@ -1404,6 +1455,9 @@ export interface SessionMade {
   agent_id?: string | null;
   user_id?: string | null;
   metadata?: Record<string, string | number | boolean | unknown[] | null>;
+  project?: string | null;
+  recall?: boolean;
+  version?: number;
   visibility?: "Private" | "Shared";
   created_at?: string;
   updated_at?: string;
@@ -1428,6 +1482,9 @@ export interface SessionView {
   agent_id: string | null;
   user_id: string | null;
   metadata: Record<string, string | number | boolean | unknown[] | null>;
+  project: string | null;
+  recall: boolean;
+  version: number;
   visibility: "Private" | "Shared";
   created_at: string;
   updated_at: string;

@@ -105,15 +105,16 @@ export async function* requestPages(path, parameters, signal) {
  *
  * @template Body
  * @param {string[]} path
- * @param {{ parameters?: Parameters, method?: string, body?: unknown, signal?: AbortSignal }} [options]
+ * @param {{ parameters?: Parameters, method?: string, body?: unknown, version?: number, signal?: AbortSignal }} [options]
+ *   With `version`, a change is refused if its target has another one.
  * @returns {Promise<Body>}
  */
-export async function request(path, { parameters, method = "GET", body, signal } = {}) {
+export async function request(path, { parameters, method = "GET", body, version, signal } = {}) {
   const response = await fetchOrThrow(buildApiUrl(path, parameters), {
     method,
     signal,
     redirect: "manual",
-    headers: buildHeaders(),
+    headers: { ...buildHeaders(), ...(version && { "If-Match": `"${version}"` }) },
     body: body instanceof Blob ? body : JSON.stringify(body),
   });
   if (response.type === "opaqueredirect") {

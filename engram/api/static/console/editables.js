@@ -1,10 +1,10 @@
-// How each kind of memory is corrected and forgotten through the API. A correction writes the new text before it deletes
-// the old one, so a failure in between loses nothing.
+// How each kind of memory is corrected and forgotten through the API. The correction of a statement writes the new one
+// before it deletes the old one, so a failure in between loses nothing.
 
 import { ApiError, request, requestPages } from "./api.js";
 import { formatStatement } from "./format.js";
 
-/** @import { EdgeView, FactList, Item, KnowledgeView, MessageView, NoteList } from "./answers.d.ts" */
+/** @import { EdgeView, FoundFacts, Item, KnowledgeView, MessageView, NoteList } from "./answers.d.ts" */
 
 /**
  * @typedef {object} Editable
@@ -53,44 +53,33 @@ function throwGone(noun) {
  * @param {string | null} user The user of the context, who owns the items without a session.
  * @returns {(() => Promise<Editable>) | null}
  */
-export function findItemLoader(section, { id, session_id: session }, user) {
+export function findItemLoader(section, { id, index, session_id: session }, user) {
   const owner = session ? ["sessions", session] : ["users", user ?? ""];
   if (["memories", "conversation", "wishes"].includes(section)) return () => loadMessage(session, id);
-  if (section === "core") return () => loadFact(owner, id);
+  if (section === "core") return () => loadFact(owner, id, index);
   if (section === "knowledge") return () => loadStatement(owner, id);
   if (section === "profile") return () => loadNote(owner, id);
   return null;
 }
 
 /**
- * Messages never change, so a correction is a new message with the time, speaker and link of the old one. It
- * leaves its exchange, so the reply to a private message needs a mark of its own.
- *
  * @param {string} session
  * @param {string} id
  * @returns {Promise<Editable>}
  */
 export async function loadMessage(session, id) {
   const path = ["sessions", session, "messages"];
-  const message = /** @type {Required<MessageView>} */ (
+  const { role, content, version, exchange } = /** @type {Required<MessageView>} */ (
     await request([...path, id], { parameters: { include: "exchange" } })
   );
-  const { role, name, timestamp, metadata, data, reply_to, exchange } = message;
-  const replacement = { id: generateId(), role, name, timestamp, metadata, data, reply_to };
-  const forget = () => deleteAll([...path, id]);
-  async function correct(/** @type {string} */ content) {
-    const body = { ...replacement, content, private: exchange.is_private || undefined };
-    await request(path, { method: "POST", body });
-    await forget();
-  }
   return {
     noun: "message",
-    text: message.content,
+    text: content,
     messageId: id,
-    correctionHint: `${ERASED_HINT} The new message keeps its date, and moves to the end of its session.`,
-    forget,
+    correctionHint: `${ERASED_HINT} The message keeps its place and its date.`,
+    forget: () => deleteAll([...path, id]),
     isPrivate: exchange.is_private,
-    correct: isPlainText(message) ? correct : undefined, // else calls or files are lost
+    correct: (content) => request([...path, id], { method: "PATCH", body: { content }, version }),
     reply: role === "user" ? await loadReply(path, exchange.replies) : undefined,
     mayHaveLateReplies: role === "user" && !exchange.is_complete,
   };
@@ -109,30 +98,24 @@ async function loadReply(path, ids) {
 }
 
 /**
- * Return whether a message has no tool call, and no parts but text.
- *
- * @param {MessageView} message
- */
-function isPlainText({ role, original }) {
-  const { content, tool_calls: calls, function_call: call, type = "message" } = Object(original);
-  const hasOtherParts = Array.isArray(content) && content.some((part) => !/text$/.test(part?.type));
-  return role !== "tool" && type === "message" && !calls?.length && !call && !hasOtherParts;
-}
-
-/**
  * @param {string[]} owner The path of a user, or of a session.
  * @param {string} id
+ * @param {number} index Of the entry that pinned it: a user's projects can have facts with the same id.
  * @returns {Promise<Editable>}
  */
-export async function loadFact(owner, id) {
+export async function loadFact(owner, id, index) {
   const path = [...owner, "core-memory"];
-  const { facts } = /** @type {FactList} */ (await request(path));
+  const { facts } = /** @type {FoundFacts} */ (
+    await (owner[0] === "users" ? request(["core-memory"], { parameters: { user_id: owner[1] } }) : request(path))
+  );
+  const { fact: text, project } = facts.find((fact) => fact.id === id && fact.index === index) ?? throwGone("fact");
+  const parameters = { project };
   return {
     noun: "fact",
-    text: (facts.find((fact) => fact.id === id) ?? throwGone("fact")).fact,
+    text,
     correctionHint: ERASED_HINT,
-    forget: () => deleteAll([...path, id]),
-    correct: (fact) => request(path, { method: "PUT", body: { fact, replaces: id } }),
+    forget: () => request([...path, id], { method: "DELETE", parameters }),
+    correct: (fact) => request(path, { method: "PUT", parameters, body: { fact, replaces: id } }),
   };
 }
 

@@ -9,7 +9,7 @@ import { formatCount, formatDate, formatDateTime, formatNumber } from "./format.
 
 /** @import { FileList, FileStored, FileText, FileView } from "./answers.d.ts" */
 /** @import { Route } from "./router.js" */
-/** @typedef {{ user_id?: string | null, agent_id?: string | null }} Owner */
+/** @typedef {{ user_id?: string | null, agent_id?: string | null, project?: string | null }} Owner */
 /** @typedef {Owner & { file?: string | null, page?: number | null, text?: string | null }} Passage */
 
 const PAGE_SIZE = 20;
@@ -25,8 +25,8 @@ function getOwnerPath({ user_id: user, agent_id: agent }) {
  * @param {unknown} [at]
  */
 export function linkToFile(passage, at) {
-  const { file, page, text } = passage;
-  return linkTo([...getOwnerPath(passage), "files", file ?? ""], { page, text, at: at ? String(at) : null });
+  const { file, page, text, project } = passage;
+  return linkTo([...getOwnerPath(passage), "files", file ?? ""], { project, page, text, at: at ? String(at) : null });
 }
 
 /** @param {Passage} passage */
@@ -35,9 +35,9 @@ export function renderPlace({ file, page }) {
 }
 
 /** @param {Passage} passage */
-export function renderForgetFile({ file, user_id, agent_id }) {
+export function renderForgetFile({ file, user_id, agent_id, project }) {
   const text = file ?? "";
-  const forget = () => request(["files", text], { method: "DELETE", parameters: { user_id, agent_id } });
+  const forget = () => request(["files", text], { method: "DELETE", parameters: { user_id, agent_id, project } });
   const actions = renderMemoryActions(text, () => Promise.resolve({ noun: "file", text, forget }), false);
   actions.classList.toggle("of-agent", !user_id);
   return actions;
@@ -197,7 +197,7 @@ function renderNameChoice(name, send) {
  */
 export async function renderFilesScreen(route, signal) {
   const { path: [kind, id, , name], query } = route;
-  const owner = kind === "users" ? { user_id: id } : { agent_id: id };
+  const owner = kind === "users" ? { user_id: id, project: query.get("project") } : { agent_id: id };
   const at = query.get("at");
   const present = h("a", { href: linkWithChanges(route, { at: null }) }, "Show it now");
   const moment = Date.parse(at ?? "") && !Number(at) ? `on ${formatDateTime(at ?? "")}` : `after log entry ${at}`;
@@ -225,7 +225,16 @@ export async function renderFilesScreen(route, signal) {
     h("h1", {}, userText(name)),
     h("p", { class: "sub" }, ownerLink, ` · ${describeFile(file)}`),
     past,
-    file.pages ? renderPager({ ...route, query: new URLSearchParams(at ? { at } : {}) }, page, file.pages) : "",
+    file.pages
+      ? renderPager(
+        {
+          ...route,
+          query: new URLSearchParams([...query].filter(([key]) => ["at", "project"].includes(key))),
+        },
+        page,
+        file.pages,
+      )
+      : "",
     marked === null && passage &&
       h("p", { class: "warning" }, "The passage is not here. The file may have been replaced."),
     h(

@@ -33,6 +33,9 @@ export function listFailedDependencies(dependencies) {
 export const EVENT_LABELS = {
   SessionCreated: "session created",
   MessageAppended: "message",
+  SessionChanged: "session updated",
+  OwnerChanged: "owner changed",
+  MessageEdited: "message edited",
   MessageEmbedded: "vectors",
   MessageDeleted: "message forgotten",
   FactPinned: "fact",

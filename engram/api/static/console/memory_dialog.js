@@ -58,7 +58,6 @@ async function openDialog(action, load) {
     return showToast(`That did not work: ${error.message}`);
   }
   if (document.querySelector("dialog[open]")) return; // a double click
-  if (action === "Correct" && !memory.correct) return showToast(`This ${memory.noun} can only be forgotten`);
   const title = `${action} this ${memory.noun}${action === "Forget" ? "?" : ""}`;
   const dialog = h("dialog", { class: "memory", "aria-label": title, onclose: () => dialog.remove() });
   setChildren(dialog, [h("h2", {}, title), renderForm(memory, action === "Correct", () => dialog.close())]);
@@ -92,7 +91,7 @@ function renderForm(memory, isCorrection, close) {
     close();
     const done = `The ${memory.noun} was ${isCorrection ? "corrected" : "forgotten"}. `;
     showToast((isUnchanged ? "" : done) + (withReply.checked ? "The reply was forgotten." : ""));
-    reloadWithout([isUnchanged ? undefined : memory.messageId, ...(withReply.checked && memory.reply?.ids || [])]);
+    reloadWithout([isCorrection ? undefined : memory.messageId, ...(withReply.checked && memory.reply?.ids || [])]);
   }
   return h(
     "form",

@@ -134,7 +134,7 @@ export function renderQuoteLink(source) {
  * @param {FoundFact} fact
  * @param {boolean} isNow
  */
-function renderFactRow(owner, { id, fact, session_id: session, pinned_at: at, index }, isNow) {
+function renderFactRow(owner, { id, fact, session_id: session, pinned_at: at, index, project }, isNow) {
   const path = session ? ["sessions", session] : owner;
   const source = session
     ? [", pinned in ", h("a", { href: linkTo(path, { at: index }) }, "“", renderTitle(session), "”")]
@@ -144,8 +144,8 @@ function renderFactRow(owner, { id, fact, session_id: session, pinned_at: at, in
     {},
     icon("fact"),
     h("p", {}, userText(fact)),
-    h("small", {}, `since ${formatDate(at)}`, source),
-    isNow ? renderCorrectIcon(fact, () => loadFact(path, id)) : "",
-    isNow ? renderForgetButton([[...path, "core-memory", id]], fact) : "",
+    h("small", {}, `since ${formatDate(at)}`, source, project && [", in the project ", userText(project)]),
+    isNow ? renderCorrectIcon(fact, () => loadFact(path, id, index)) : "",
+    isNow ? renderForgetButton([[...path, "core-memory", id]], fact, { project: session ? null : project }) : "",
   );
 }

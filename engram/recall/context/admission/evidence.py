@@ -39,3 +39,5 @@ class Evidence(NamedTuple):
     """The owners of the shared memories."""
     parents: Mapping[MessageKey, SearchHit | None] = {}
     """By the keys of the proposed messages that get a remark: what each links to, if that is proposed, too."""
+    not_recalled: Collection[MessageKey] = ()
+    """The messages with `recall: false`, and their replies."""

@@ -125,6 +125,12 @@ RULES: Final = (
         _withhold_if(lambda line, evidence: line.key in evidence.of_other_speakers),
         IS_PRIVATE,
     ),
+    Rule(
+        "not_recalled",
+        (*_MEMORIES, "turn"),
+        _withhold_if(lambda line, evidence: line.key in evidence.not_recalled),
+        IS_PRIVATE,
+    ),
     Rule("private", (*_MEMORIES, "turn"), _withhold_if(_is_private), IS_PRIVATE),
     Rule("off_the_record", _MEMORIES, _withhold_if(_is_off_the_record), OFF_THE_RECORD),
     Rule("other_prompt", _MATCHES, _withhold_if(lambda line, evidence: line.key in evidence.other_prompts)),

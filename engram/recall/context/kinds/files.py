@@ -292,6 +292,7 @@ def build_passage_item(session: SessionRow, passage: Passage, text: str, *, is_g
         headings=passage.headings or None,
         text=text,
         user_id=session.user_id,
+        project=session.project,
         agent_id=session.agent_id,
         guess=is_guess,
     )

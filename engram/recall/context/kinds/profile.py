@@ -16,7 +16,8 @@ from engram.events import SessionRestriction
 from engram.inference.tokens import load_encoding
 from engram.learning.notes import CRITICAL_KINDS, NO_NOTES, NoteSet, StoredNote, parse_note_rows
 from engram.projections.primary.note_queries import NoteOwner
-from engram.projections.primary.rows import MessageKey, MessageRow, NoteRow, message_key
+from engram.projections.primary.recall_scope import AskingChat
+from engram.projections.primary.rows import MessageKey, MessageRow, NoteRow, SessionRow, message_key
 from engram.recall.context.inputs import ContextReads
 from engram.recall.context.kinds.noted_messages import NotedMessages
 from engram.recall.context.layout.render import PROFILE_HEADING, format_message_date, format_timestamp
@@ -44,7 +45,7 @@ NAMES_MAX: Final = 2
 """Lines for a greeting: a name, and a nickname."""
 
 VIEWS_MAX: Final = 4
-"""Cached profiles of one user for keys that see only some sessions."""
+"""Cached profiles of one user for projects, and for keys that see only some sessions."""
 
 
 class ProfileLine(NamedTuple):
@@ -95,15 +96,15 @@ class Profile:
         """Those that the notes come from."""
         return self._sessions.keys()
 
-    def restrict(self, reach: SessionRestriction) -> Profile:
-        """Return the profile from the sessions within `reach` alone."""
-        flags = tuple(session.is_within(reach) for session in self._sessions.values())
+    def restrict(self, covers: Callable[[SessionRow], bool]) -> Profile:
+        """Return the profile from the sessions that meet a condition."""
+        flags = tuple(map(covers, self._sessions.values()))
         if all(flags):
             return self
         if flags not in self._views:
             if len(self._views) >= VIEWS_MAX:
                 self._views.clear()
-            self._views[flags] = Profile(self._notes.filter(lambda stored: stored.session.is_within(reach)))
+            self._views[flags] = Profile(self._notes.filter(lambda stored: covers(stored.session)))
         return self._views[flags]
 
     def merge_instructions(
@@ -197,10 +198,12 @@ class Profile:
         return ProfileLine(item.id, prefix, text, item.tokens, item.index, item)
 
 
-async def read_profile(reads: ContextReads, owner: NoteOwner, reach: SessionRestriction) -> Profile:
-    """Return the profile of an owner, from the sessions within `reach`."""
+async def read_profile(
+    reads: ContextReads, owner: NoteOwner, reach: SessionRestriction, asking: AskingChat | None = None
+) -> Profile:
+    """Return the profile of an owner, from the sessions within `reach`; for a chat, from those that it may recall."""
     profile = await reads.derive_from_notes(owner, _parse_profile) or NO_PROFILE
-    return profile.restrict(reach) if reach.is_limited else profile
+    return profile.restrict(lambda row: row.is_within(reach) and (asking is None or asking.may_recall(row)))
 
 
 def _parse_profile(rows: Sequence[NoteRow]) -> Profile:

@@ -63,6 +63,7 @@ class Item(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     ) = None
     user_id: Annotated[str, Meta(description="for a passage: the user who has the file")] | None = None
     agent_id: Annotated[str, Meta(description="for a passage: the agent that has the file")] | None = None
+    project: Annotated[str, Meta(description="for a passage: the project that has the file")] | None = None
     guess: Annotated[
         bool,
         Meta(

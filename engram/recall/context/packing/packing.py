@@ -69,6 +69,7 @@ OmissionReason = Literal["budget", "threshold", "duplicate", "unpaired", "other_
 REASONS_BY_RULE: Final[Mapping[str, Literal["other_prompt", "private"]]] = {
     "other_prompt": "other_prompt",
     "private": "private",
+    "not_recalled": "private",
     "off_the_record": "private",
     "other_speaker": "private",
     "secret": "private",

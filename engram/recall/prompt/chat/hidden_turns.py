@@ -27,7 +27,7 @@ class HiddenTurns(NamedTuple):
     """What decides which messages leave the window."""
 
     private: Collection[int] = ()
-    """The ordinals before `running_start` of private messages, and of the replies to those."""
+    """The ordinals before `running_start` of private messages, of all that are not recalled, and of the replies to those."""
     sensitive: Collection[int] = ()
     """The same for the messages that admission may mask or withhold."""
     running_start: int = 0

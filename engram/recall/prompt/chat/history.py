@@ -6,7 +6,7 @@ from functools import partial
 from typing import Final
 
 from engram.chat_formats.links import read_link
-from engram.projections.primary.private_exchanges import list_private
+from engram.projections.primary.private_exchanges import list_not_recalled, list_private
 from engram.projections.primary.rows import MessageRow, SessionRow
 from engram.recall.context.conversation_reader import (
     PAGE_MESSAGES_MAX,
@@ -17,6 +17,7 @@ from engram.recall.context.conversation_reader import (
 )
 from engram.recall.context.inputs import ContextSources
 from engram.recall.context.layout.reply_remarks import read_short_link
+from engram.recall.context.recent_messages import RUNNING_MESSAGES, take_running_conversation
 from engram.recall.context.request import PrivateMode
 from engram.recall.context.steps import ContextSteps
 from engram.recall.context.threads import run_on_messages, run_packing
@@ -30,8 +31,12 @@ from engram.session_ids import is_default_session
 COUNTED_SHARE: Final = 1 / 4
 """A message counts as this share of the budget at most: a longer one may be shortened, so that older ones fit."""
 
-RUNNING_MESSAGES: Final = 40
-"""A default session never ends, so only its last so many messages are shown without admission."""
+
+def drop_earlier_conversations(history: History, session: SessionRow | None) -> History:
+    """Return the history of a prompt without memory. Of a default session, which has all conversations, that is the running one."""
+    if session is None or not is_default_session(session.session_id):
+        return history
+    return History(take_running_conversation(history.messages))
 
 
 async def mark_old_turns(
@@ -42,9 +47,13 @@ async def mark_old_turns(
     if not latest or session is None or not is_default_session(session.session_id):
         return history
     end = latest[0].ordinal - (RUNNING_MESSAGES - len(latest))
+    find_ordinals = partial(steps.loader.reads.find_ordinals, session)
+    # Its running messages can be of any age, so those that are not recalled leave it at once.
+    marks = await find_ordinals(latest[-1].ordinal, list_not_recalled) if session.deletions else ()
     if end <= 0:
-        return history
-    marks = () if private == "always" else await steps.loader.reads.find_ordinals(session, end, list_private)
+        return history._replace(hidden=HiddenTurns(marks))
+    if private != "always":
+        marks = sorted({*marks, *await find_ordinals(end, list_private)})
     old = history.messages[:-RUNNING_MESSAGES]
     find_sensitive = partial(SensitiveMessageFinder(steps.mask_codes), old)
     sensitive = await run_packing(find_sensitive, sum(message.tokens for message in old), len(old))

@@ -50,7 +50,7 @@ def scan(exact, texts, originals=()):
     with closing(sqlite3.connect(":memory:")) as connection:
         connection.executescript(
             "CREATE TABLE contents (slot, text, original);"
-            "CREATE VIEW messages AS SELECT slot, 1 session_key, slot ordinal, 'assistant' role FROM contents"
+            "CREATE VIEW messages AS SELECT slot, 1 session_key, slot ordinal, 'assistant' role, NULL said_index FROM contents"
         )
         rows = [*((text, None) for text in texts), *(("", original) for original in originals)]
         connection.executemany("INSERT INTO contents VALUES (?, ?, ?)", [(slot, *row) for slot, row in enumerate(rows)])
