@@ -12,7 +12,7 @@ from tests.cluster.http_requests import format_response, get_json, send_request
 from tests.cluster.waiting import wait_until
 from tests.server_process import ServerProcess, find_free_port
 
-pytestmark = [pytest.mark.node, pytest.mark.timeout(480)]
+pytestmark = [pytest.mark.node, pytest.mark.timeout(480), pytest.mark.long]
 
 
 async def add_message(port: int, message_id: str) -> None:

@@ -18,7 +18,7 @@ from tests.cluster.waiting import wait_until
 from tests.fake_openai import FakeOpenAI
 from tests.server_process import ServerDiedError, ServerProcess, find_free_port, local_node_environ
 
-pytestmark = pytest.mark.node
+pytestmark = [pytest.mark.node, pytest.mark.long]
 
 CHOSEN = {"EMBEDDER": "openai"}
 

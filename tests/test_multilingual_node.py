@@ -26,7 +26,7 @@ from tests.test_recall_model_node import (
     write,
 )
 
-pytestmark = [pytest.mark.node, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.node, pytest.mark.timeout(600), pytest.mark.long]
 
 MULTILINGUAL_NAME = "paraphrase-multilingual-MiniLM-L12-v2"
 

@@ -10,7 +10,7 @@ from tests.inference.pretrained.tiny import WIDTH, weights, write_model
 from tests.server_process import ServerDiedError, ServerProcess, find_free_port
 from tests.test_reembed_node import TopHit, get_reembed_status, request_json, search, wait_until_embedded, write
 
-pytestmark = pytest.mark.node
+pytestmark = [pytest.mark.node, pytest.mark.long]
 
 
 async def test_a_node_uses_the_model_in_a_folder(tmp_path: Path) -> None:

@@ -24,7 +24,7 @@ from tests.test_recall_model_node import (
     write,
 )
 
-pytestmark = [pytest.mark.node, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.node, pytest.mark.timeout(600), pytest.mark.long]
 
 REQUEST = {"role": "user", "content": "How do I keep slugs away from the lettuce in my garden?"}
 ADVICE = "Water early in the morning, and put copper tape around the beds. " * 7

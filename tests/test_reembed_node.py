@@ -20,7 +20,7 @@ from tests.fake_openai import FakeOpenAI
 from tests.node.test_server import samples
 from tests.server_process import ServerProcess
 
-pytestmark = pytest.mark.node
+pytestmark = [pytest.mark.node, pytest.mark.long]
 
 BATCH = INITIAL_BATCH_SIZE
 """The number of messages in the first request to an embedder, after which a re-embedding has started."""

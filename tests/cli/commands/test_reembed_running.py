@@ -16,7 +16,7 @@ from tests.fake_openai import FakeOpenAI
 from tests.server_process import ServerProcess
 from tests.test_reembed_node import BATCH, NEW, Gate, wait_until_reembedded, write
 
-pytestmark = pytest.mark.node
+pytestmark = [pytest.mark.node, pytest.mark.long]
 
 PROJECT = Path(__file__).parents[3]
 

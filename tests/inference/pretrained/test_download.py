@@ -23,7 +23,7 @@ from tests.inference.pretrained.tiny import write_model
 from tests.server_process import ServerProcess, find_free_port, local_node_environ
 from tests.test_recall_model_node import CHORES, call, write
 
-pytestmark = pytest.mark.node
+pytestmark = [pytest.mark.node, pytest.mark.long]
 
 WEIGHTS = "model.safetensors"
 

@@ -16,7 +16,7 @@ import pytest
 from tests.node.frontends.test_frontends import WAIT_S, Client
 from tests.server_process import PROJECT, ServerProcess, find_free_port
 
-pytestmark = [pytest.mark.linux("frontends run only there"), pytest.mark.node]
+pytestmark = [pytest.mark.linux("frontends run only there"), pytest.mark.node, pytest.mark.long]
 
 EAGER_AUTOSCALING = """
 from engram.node import memory_plan
