@@ -38,7 +38,8 @@ async def update_session(context: RequestContext) -> Reply:
     The new version is in `ETag`. With `If-Match`, a session that has another version is 412 `session_updated`; new messages do not
     change its version. Earlier titles stay in the session's history until the session is deleted.
     """
-    [session_id], expected = context.path_params, parse_if_match(context.request.headers, "session")
+    [session_id] = context.path_params
+    expected = parse_if_match(context.request.headers, "session")
     change = await context.read_body(_session_decoder)
     if change.user_id is not UNSET and change != SessionChange(user_id=change.user_id):
         raise InvalidError("user_id stands beside other fields; change the owner with a request of its own")
@@ -66,7 +67,8 @@ async def update_message(context: RequestContext) -> Reply:
     The new version is in `ETag`. With `If-Match`, a message that has another version is 412 `message_changed`. Whatever is appended
     under the message's id afterwards counts as a duplicate, and is erased.
     """
-    [session_id, message_id], expected = context.path_params, parse_if_match(context.request.headers, "message")
+    [session_id, message_id] = context.path_params
+    expected = parse_if_match(context.request.headers, "message")
     change = decode_json(await context.read_json_bytes(MESSAGES_BYTES_MAX), _message_decoder)
     async with _lock_session(context, session_id) as earlier_version:
         if (version := earlier_version) is None:

@@ -137,10 +137,15 @@ class TenantEvents:
 
     async def _read_unnamed_sessions(self, entries: Sequence[DecodedEntry]) -> Mapping[int, SessionRow | None]:
         """Return, by log index, the sessions that entries name only by a hash or a key."""
-        reads, sessions = self._services.reads, dict[int, SessionRow | None]()
+        reads = self._services.reads
+        named_ids = {
+            entry.events[0].session_id for entry in entries if is_named_after_owner(entry.events[0].session_id)
+        }
+        named = {session_id: await reads.session(session_id, self._access.tenant) for session_id in sorted(named_ids)}
+        sessions: dict[int, SessionRow | None] = {}
         for log_index, [first, *_] in entries:
-            if is_named_after_owner(first.session_id):
-                sessions[log_index] = await reads.session(first.session_id, first.tenant)
+            if first.session_id in named:
+                sessions[log_index] = named[first.session_id]
             elif isinstance(first, OwnerChanged) and first.session_key:
                 sessions[log_index] = await reads.run_query(
                     partial(session_by_key, session_key=first.session_key), is_small=True

@@ -129,7 +129,8 @@ class _Copier(TenantRecords):
     async def copy(self, source: SessionRow, user_id: str) -> Sequence[RenamedFile]:
         if is_files_session(source.session_id):
             return await self._copy_files(source, FileOwner("user", user_id, source.project))
-        home_id, owner = home_session_id(user_id, source.project), SessionIfNew(user_id=user_id, project=source.project)
+        home_id = home_session_id(user_id, source.project)
+        owner = SessionIfNew(user_id=user_id, project=source.project)
         for fact in await self.facts(source):
             await self._copy_fact(fact, home_id, owner)
         await self._copy_statements(source, home_id, owner)
