@@ -17,6 +17,16 @@ _FILES_PREFIX: Final = f"{INTERNAL_ID_MARK}f"
 LEARNING_SESSION_ID: Final = f"{INTERNAL_ID_MARK}l"
 """Has a tenant's settings for learning, and its spending."""
 
+SET_ASIDE_SUFFIX: Final = ".set-aside"
+_SET_ASIDE_STEM_MAX: Final = 190
+
+
+def set_aside_session_id(chat_id: str) -> str:
+    """Return the id of the session with a chat's old branches. Apps read it, so it is a client's id, with the same prefix."""
+    if len(chat_id) > _SET_ASIDE_STEM_MAX:
+        chat_id = f"{chat_id[: _SET_ASIDE_STEM_MAX - 33]}.{_hash_owner_id(chat_id, None)}"
+    return chat_id + SET_ASIDE_SUFFIX
+
 
 def namespace_session_id(labels: Sequence[str]) -> str:
     """Return the session id of a namespace. It is a prefix of the ids of all nested namespaces."""

@@ -20,6 +20,7 @@ GENERATED_HEADER = "# Made from {name} by tools/generate_sync_client.py: change 
 _REPLACEMENTS = (
     (r"\basync (?=def|with|for)", ""),
     (r"\bawait ", ""),
+    (r"\bAwaitable, |\bAwaitable\[(\w+)\]", r"\1"),
     (r"\bAsync(?=[A-Z])", ""),
     (r"\basync_", ""),
     (r"\basynchronous\b", "synchronous"),

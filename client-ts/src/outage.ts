@@ -1,6 +1,8 @@
 /** What a client knows of its node's absence, so that the calls of a chat do not each wait for it. As in the Python client. */
 
 import { EngramError, OutcomeUnknownError, StrangerError, UnavailableError } from "./errors.ts";
+import type { Session } from "./session.ts";
+import { UnstoredTurns } from "./unstored_turns.ts";
 
 /** How long a request waits if its chat can go on without memory. */
 export const SHORT_WAIT_MS = 2_000;
@@ -22,6 +24,7 @@ export function isOutage(error: unknown): error is EngramError {
 }
 
 export class Outage {
+  readonly unstored: UnstoredTurns<Session> = new UnstoredTurns();
   #error: EngramError | undefined;
   #waitedAtMs = 0;
   #skippedCalls = 0;

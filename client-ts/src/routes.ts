@@ -36,6 +36,7 @@ export const REWIND: Route = ["POST", "/sessions/{}/rewind", true];
 export const GET_MESSAGE: Route = ["GET", "/sessions/{}/messages/{}", false];
 export const DELETE_MESSAGE: Route = ["DELETE", "/sessions/{}/messages/{}", true];
 export const UPDATE_MESSAGE: Route = ["PATCH", "/sessions/{}/messages/{}", true];
+export const COMPARE_CHAT: Route = ["POST", "/sessions/{}/compare", false];
 export const MERGE_USER: Route = ["POST", "/users/{}/merge", true];
 export const GET_DIFFERENCE: Route = ["GET", "/sessions/{}/diff", false];
 export const GET_USER_DIFFERENCE: Route = ["GET", "/users/{}/diff", false];

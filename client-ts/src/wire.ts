@@ -223,8 +223,6 @@ export interface SessionMade {
   title?: string | null;
   /** With `preview`: the latest message. */
   last?: LastSaid | null;
-  /** With `preview`, for a single session and without `as_of`. */
-  erased?: ErasedMessages;
 }
 
 /** A session. */
@@ -266,8 +264,6 @@ export interface SessionView {
   title?: string | null;
   /** With `preview`: the latest message. */
   last?: LastSaid | null;
-  /** With `preview`, for a single session and without `as_of`. */
-  erased?: ErasedMessages;
 }
 
 /** How much a session holds. */
@@ -308,17 +304,6 @@ export interface LastSaid {
   text: string;
   /** When the message was said: the client's time, else when it was stored. */
   timestamp: string;
-}
-
-/**
- * What was erased of a session's messages. It tells an app's copy of an erased message from one that was never
- * stored.
- */
-export interface ErasedMessages {
-  /** The number of erased messages. */
-  messages: number;
-  /** The number of messages after the last place at which one is erased; all if none is. */
-  followed_by: number;
 }
 
 /** A page of sessions. */
@@ -553,14 +538,77 @@ export interface Rewind {
    * a private message, each is private unless it has `private: false`.
    */
   replacement?: Array<NewMessage> | null;
+  /** True: the messages move to the session `{session_id}.set-aside`, which no chat recalls. */
+  keep?: boolean;
 }
 
 /** The result of a rewind. */
 export interface RewindDone {
-  /** How many messages the request erased, in this or an earlier attempt. */
+  /** How many messages the request erased or set aside, in this or an earlier attempt. */
   erased: number;
   /** One result per message of `replacement`. */
   messages: Array<Written>;
+}
+
+/** The chat that an app shows, or its end. */
+export interface ShownChat {
+  /** Oldest first. */
+  messages: Array<ShownMessage>;
+  /** The app has earlier messages than these. */
+  has_earlier?: boolean;
+  /** What the app says of its last question: it is new, or it replaces the one with its id. */
+  intent?: "new" | "replace" | null;
+  /** For a turn that a client has kept during an outage: how long ago it was. */
+  age_ms?: number | null;
+  /** How many of the session's last messages to return. */
+  latest?: number;
+}
+
+/** What is compared of a message that the app shows. */
+export interface ShownMessage {
+  /** `tool` for every result of a call. */
+  role: "assistant" | "system" | "tool" | "user";
+  /** Its words, of which the first 20 000 characters count. */
+  text?: string;
+  /** The app's id. */
+  id?: string | null;
+  /** The calls that it makes or answers. */
+  call_ids?: Array<string>;
+  /** Tells two questions apart that differ only in their files, or after those characters. */
+  digest?: string | null;
+}
+
+/** What makes the session follow the app's chat. */
+export interface ChatComparison {
+  /** Earlier messages may change this result, so send those, too. */
+  needs_earlier: boolean;
+  /** The messages to add, in their order. */
+  missing: Array<MissingMessage>;
+  /** Set if they replace the session's end. */
+  rewind: PlannedRewind | null;
+  /** Why messages are left out, or the model gets other ones than the app shows. */
+  warning: string | null;
+  /** The session's last message that is no system message. */
+  last_id: string | null;
+  /** The session's last messages, oldest first. */
+  latest: Array<MessageView>;
+}
+
+/** A message that the session lacks. */
+export interface MissingMessage {
+  /** Its place in the request's `messages`, from 0. */
+  position: number;
+  /** Fields that replace its own; `id` is always among them. */
+  fields: Record<string, unknown>;
+  /** Keys to add to its `data`, which later comparisons read. */
+  data: Record<string, unknown>;
+}
+
+/** The body of a rewind, whose `replacement` is the missing messages. */
+export interface PlannedRewind {
+  to: string;
+  /** False only for an edit that the app has named. */
+  keep: boolean;
 }
 
 /**

@@ -17,7 +17,8 @@ Design:
   The retry policy (`http.retry`) and the choice of a node (`http.node_pool`) do no I/O.
 * Ids are generated before the first attempt (`identifiers`), so a retried write takes effect once.
 * Each framework has an adapter module, such as `langgraph` or `mem0`. Adapters share `chat_history`, `framework_messages` and
-  `tool_calls`, which store a framework's messages without loss.
+  `tool_calls`, which store a framework's messages without loss. Those that give a model the prompt translate their chat to an
+  `app_chat`, and `run_memory` has the node compare that with the session.
 * `mcp/` is the MCP server, `local` runs a node as a subprocess, and `testing` is a pytest plugin.
 
 For a node on this machine, `Engram` uses the standard library's `http.client`, which is cheaper, unless you pass

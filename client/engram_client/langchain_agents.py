@@ -2,10 +2,8 @@
 
 * A step is stored before the next call of the model, or at the run's end. If the run fails before that, only a
   checkpointer has it.
-* Input is new from where it goes beyond the session's latest messages. Those are recognized by their ids, or else by
-  their words. So a question is stored once if it comes again before any reply, or as the same message object.
-* A question under a stored id in other words is an edit, unless the stored reply still follows it. Other changes to a
-  stored message are not seen, except to its files.
+* The node compares the agent's messages with the session, and sets aside what an edit or a regeneration has replaced.
+  Changes to a stored answer are not seen, except to its files.
 * If a session or its user is deleted during a run, that run's messages are stored again when it goes on.
 * `middleware=[guardrail, memory]` depends on LangChain's internals, and raises an error where only `around` can work.
 * Messages that later middleware adds to a request are outside the budget. Among its tools, `search_memory` is a dict.
@@ -19,7 +17,7 @@
 import inspect
 import logging
 from collections.abc import Awaitable, Callable, Mapping, Sequence
-from contextlib import nullcontext, suppress
+from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
 from threading import Lock
@@ -43,13 +41,14 @@ from engram_client.langchain_messages import (
     FRAMEWORK,
     decode_entry,
     decode_turns,
+    derive_message_id,
     outline_message,
     prepare_without_prompt,
 )
-from engram_client.langchain_writer import SessionWriter, find_end_of_last, list_sent_opening, read_both_ends
+from engram_client.langchain_writer import build_chat, find_end_of_last, list_remarks, list_sent_opening, read_both_ends
 from engram_client.message_limits import mend_texts
 from engram_client.prompt_options import PromptOptions, check_prompt_options, resolve_prompt_options
-from engram_client.run_memory import RunMemory
+from engram_client.synchronous.run_memory import RunMemory
 from engram_client.synchronous.session import Session
 from engram_client.wire import MessageView
 
@@ -65,7 +64,7 @@ class EngramState(AgentState[Any]):
     """What the middleware adds to a checkpoint."""
 
     engram_stored_until: Annotated[str | None, PrivateStateAttr]
-    """The id of the last run's last message. A deleted session knows no ids, and must not be filled again from a checkpoint."""
+    """The id of the last run's last message. It tells a checkpoint's system messages from those that the app has sent."""
     engram_open_input: Annotated[str | None, PrivateStateAttr]
     """The id of the last message of a run's input, until that run has ended."""
     engram_rejected: Annotated[list[str], PrivateStateAttr]
@@ -77,6 +76,9 @@ class _Run:
     """A run whose question has passed the guardrails."""
 
     memory: RunMemory
+    input: Sequence[BaseMessage] = ()
+    """Its chat up to the question, from a request: the state lacks what other middleware has redacted there."""
+    rejected_ids: Sequence[str] = ()
     is_stored: bool = False
     """The session has its question."""
     system_ids: Sequence[str] | None = None
@@ -152,25 +154,25 @@ class EngramMiddleware(AgentMiddleware[EngramState, Any]):
     def _store_run(
         self, session: Session, messages: Sequence[BaseMessage], state: EngramState, *, has_failed: bool
     ) -> dict[str, Any]:
-        """Store the end of a run, and return what changes in the state. What is not stored now, a later run catches up."""
+        """Store the end of a run, and return what changes in the state."""
         with self._lock:
             run = self._open_runs.pop(_derive_run_key(session, messages), None)
-        doubtful = [] if run else [messages[position] for position in _find_last_question(messages)]
+        question_end = find_end_of_last("human", messages)
+        rejected: list[BaseMessage] = []
+        if run is None:
+            run = _Run(RunMemory(session, self._options), messages[:question_end], state.get("engram_rejected") or ())
+            question = [messages[position] for position in _find_last_question(messages)]
+            ids = [derive_message_id(each) or "" for each in question[-1:]]
+            run.is_stored = bool(run.memory.attempt(partial(_read_by_ids, session, ids)))  # by another process
+            rejected += () if run.is_stored else question
+        elif has_failed:
+            run.memory = RunMemory(session, self._options)
         if has_failed and isinstance(messages[-1], AIMessage) and not messages[-1].tool_calls:
-            doubtful.append(messages[-1])
-        memory = run.memory if run and not has_failed else RunMemory(session, self._options)
-        writer = SessionWriter(session, memory, state.get("engram_stored_until"), state.get("engram_rejected") or ())
-        has_answer = run is not None and run.is_stored and not has_failed
-        rejected_ids = None
-        # The state lacks what other middleware redacts in a request, so only a request may bring a missed question.
-        if not (run and run.memory.error and not run.is_stored):
-            with memory.keeping_answer() if has_answer else nullcontext():
-                rejected_ids = memory.attempt(partial(writer.store, messages, doubtful, has_question=has_answer))
-        update: dict[str, Any] = {}
-        if rejected_ids is None:
-            rejected_ids = [message.id for message in doubtful if message.id]
-        else:
-            update["engram_stored_until"] = messages[-1].id if messages else None
+            rejected.append(messages[-1])
+        rejected_ids = [message.id for message in rejected if message.id]
+        run.rejected_ids = [*run.rejected_ids, *rejected_ids]
+        _store_replies(run, messages[question_end:])
+        update: dict[str, Any] = {"engram_stored_until": messages[-1].id if messages else None}
         for message_id in rejected_ids:
             level = logging.WARNING if has_failed else logging.INFO
             _logger.log(level, "message %r counts as rejected, and is kept out of prompts", message_id)
@@ -189,32 +191,34 @@ class EngramMiddleware(AgentMiddleware[EngramState, Any]):
         session = self._find_session(request.runtime)
         run = self._open_run(session, request.state["messages"])  # first, since a node's error is no rejection
         state: Mapping[str, Any] = request.state
-        asked_again = {request.messages[position].id for position in _find_last_question(request.messages)}
+        asked_again = {request.messages[position].id for position in _find_last_question(request.messages)[-1:]}
         rejected_ids = [each for each in state.get("engram_rejected") or () if each not in asked_again]
-        if run.memory.error is None:
-            writer = SessionWriter(session, run.memory, state.get("engram_stored_until"), rejected_ids)
-            if prompted := run.memory.attempt(partial(self._store_and_prompt, request, session, run, writer)):
-                run.memory.record_prompt()
-                return prompted
+        sent, contexts = _split_contexts(request)
+        run.input, run.rejected_ids = sent[: find_end_of_last("human", sent)], rejected_ids
+        store_and_prompt = partial(self._store_and_prompt, request.override(messages=sent), contexts, session, run)
+        if run.memory.error is None and (prompted := run.memory.attempt(store_and_prompt)):
+            run.memory.record_prompt()
+            return prompted
         messages = prepare_without_prompt(request.messages, rejected_ids)
         run.memory.refuse_unredacted(lambda: [each.content for each in (request.system_message, *messages) if each])
         request = request.override(messages=messages)
         return offer_memory_tool(request, ()) if self._options.get("memory_tool") else request
 
     def _store_and_prompt(
-        self, request: ModelRequest[Any], session: Session, run: _Run, writer: SessionWriter
+        self, request: ModelRequest[Any], contexts: Sequence[AddedContext], session: Session, run: _Run
     ) -> ModelRequest[Any]:
-        messages, contexts = _split_contexts(request)
-        writer.store(messages)
+        messages, stored_until = request.messages, request.state.get("engram_stored_until")
+        chat = build_chat(messages, run.rejected_ids, list_remarks(session, messages, stored_until))
+        run.memory.store(run.memory.compare(chat))
         run.is_stored = True
-        sent = list_sent_opening(messages, request.state.get("engram_stored_until"))
+        sent = list_sent_opening(messages, stored_until)
         if run.system_ids is None or not messages or messages[-1].type != "tool":
             stored = _read_system_messages(session, sent)
             run.system_ids = [message.id for message in stored]
         else:
             stored = _read_by_ids(session, run.system_ids)
         of_run = _choose_run_system(stored, sent, messages)
-        return self._apply_prompt(request.override(messages=messages), session, of_run, contexts, run.memory)
+        return self._apply_prompt(request, session, of_run, contexts, run.memory)
 
     def _open_run(self, session: Session, messages: Sequence[BaseMessage]) -> _Run:
         key = _derive_run_key(session, messages)
@@ -300,6 +304,18 @@ class EngramPrompt(AgentMiddleware[EngramState, Any]):
     ) -> ModelResponse[Any]:
         """Call the model with the prompt."""
         return await self._memory.awrap_model_call(request, handler)
+
+
+def _store_replies(run: _Run, replies: Sequence[BaseMessage]) -> None:
+    memory = run.memory
+    chat = build_chat([*run.input, *replies], run.rejected_ids)
+    if memory.error is None:
+        new = build_chat(replies, run.rejected_ids) if run.is_stored else chat
+        memory.finish(lambda: memory.store(memory.compare(new)), lambda: chat)
+    else:
+        memory.keep(chat)
+        if run.is_stored:  # the node may be back
+            memory.attempt(memory.send_unstored)
 
 
 def _run_after_other_hooks(middleware: EngramMiddleware) -> None:

@@ -6,7 +6,7 @@ In Chat Completions, `ChatOpenAI` sends no thinking back, with or without engram
 """
 
 from base64 import b64encode
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from hashlib import sha256
 from typing import Any, Final
 
@@ -20,7 +20,7 @@ from langchain_core.messages import (
 )
 from langchain_core.messages.tool import default_tool_parser
 
-from engram_client.chat_comparison import Line, describe_step, describe_words
+from engram_client.app_chat import STOPPED_MARK
 from engram_client.chat_history import HistoryEntry, Json, to_engram_messages
 from engram_client.framework_look_ups import UNAVAILABLE
 from engram_client.framework_messages import ORIGINAL_BYTES_MAX, WITHHELD_TEXT, wrap_framework_message
@@ -43,6 +43,22 @@ _ID_CHARACTERS_MAX: Final = 190
 _TEXT_AND_CALL_TYPES: Final = frozenset({"text", "tool_use", "tool_call", "function_call", "custom_tool_call"})
 _COPIED_FIELDS: Final = frozenset({"tool_calls", "function_call", "parsed"})
 """Fields of `additional_kwargs` that repeat a reply's calls or text."""
+
+_REASON_FIELDS: Final = ("finish_reason", "stop_reason", "stopReason", "done_reason", "status")
+_STOPPED_REASONS: Final = frozenset(
+    {"length", "max_tokens", "model_context_window_exceeded", "incomplete", "failed", "in_progress", "error"}
+    | {
+        "content_filter",
+        "content_filtered",
+        "refusal",
+        "safety",
+        "recitation",
+        "prohibited_content",
+        "spii",
+        "blocklist",
+    }
+)
+"""Each provider's own words for an answer that was cut off."""
 
 _REPLY_FIELDS: Final = ("content", "tool_calls", "thinking_blocks", "reasoning_items", "reasoning_content")
 
@@ -111,15 +127,19 @@ def encode_withheld(message: BaseMessage) -> list[Json]:
     ]
 
 
-def describe_line(message: BaseMessage, as_stored: Callable[[str], str]) -> Line:
-    """Return what is compared of a message."""
-    if isinstance(message, ToolMessage):
-        return describe_step("result", [message.tool_call_id])
-    if isinstance(message, AIMessage) and message.tool_calls:
-        return describe_step("call", (call["id"] for call in message.tool_calls))
-    if message.type in {"human", "ai"}:
-        return describe_words("question" if message.type == "human" else "answer", str(message.text), as_stored)
-    return Line("other")
+def mark_if_stopped(message: BaseMessage) -> BaseMessage:
+    """Return a message, or a marked copy of an answer that its model did not end."""
+    if not isinstance(message, AIMessage) or message.tool_calls or not message.text:
+        return message
+    metadata = message.response_metadata
+    reasons = [str(metadata[name]).lower() for name in _REASON_FIELDS if name in metadata]
+    has_broken_off = not reasons and metadata.get("model_provider") in {
+        "openai",
+        "anthropic",
+    }  # a stream without its end
+    if not has_broken_off and _STOPPED_REASONS.isdisjoint(reasons):
+        return message
+    return message.model_copy(update={"content": str(message.text).removesuffix(STOPPED_MARK).rstrip() + STOPPED_MARK})
 
 
 def outline_message(message: BaseMessage) -> Json:

@@ -6,7 +6,7 @@ calls too.
 A message with over 1 MiB of text is refused, and under `with_prompt` shortened, whereas the other adapters split it.
 
 Under `with_prompt`, the SDK does not load the history, so `to_input_list()` has only the current run. An app that keeps the
-chat may pass all of it as input: the session takes what follows its own last turn. Of an agent that
+chat may pass all of it as input: the session follows it, and sets aside what an edit has replaced. Of an agent that
 runs as a tool, only the result is stored, and its own input has no budget.
 Reasoning that was stored without `with_prompt` is not sent back.
 

@@ -6,8 +6,7 @@ calls it before the session has the question.
 
 import asyncio
 import logging
-from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
-from contextlib import nullcontext
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import replace
 from itertools import groupby, takewhile
 from secrets import token_hex
@@ -21,18 +20,19 @@ from agents.run import CallModelData, ModelInputData
 
 from engram_client import openai_agents_claude as claude
 from engram_client import run_system
+from engram_client.app_chat import STOPPED_MARK, AppChat
+from engram_client.asynchronous.run_memory import AsyncRunMemory, Changes
 from engram_client.asynchronous.session import AsyncSession
 from engram_client.call_context import renew_files
-from engram_client.chat_comparison import ChatComparison, Line, describe_step, describe_words, mark_continuation
 from engram_client.errors import EngramError
 from engram_client.framework_look_ups import explain_placeholders
 from engram_client.framework_messages import WITHHELD_TEXT
+from engram_client.identifiers import new_id
 from engram_client.message_limits import fit_message, mend_texts
 from engram_client.openai_agents_guardrails import Check, WatchedGuardrails
 from engram_client.openai_agents_look_ups import add_tool_to_step, has_memory_tool, has_own_search, uses_memory_tool
 from engram_client.outage import SHORT_WAIT_S
 from engram_client.prompt_options import PromptOptions, resolve_prompt_options
-from engram_client.run_memory import RunMemory, async_read_erasures
 from engram_client.wire import MessageView
 
 Item = Mapping[str, Any]
@@ -90,7 +90,7 @@ class PromptedRun:
         self._to_message = to_message
         self._to_item = to_item
         self._options = options
-        self._run_memory = RunMemory(memory, options)
+        self._run_memory = AsyncRunMemory(memory, options)
         self._is_first_call = False
         self._agent: object = None
         self._first_items: Sequence[Item] = ()
@@ -98,9 +98,9 @@ class PromptedRun:
         self._is_input_stored_early = False
         self._last_added: Sequence[Item] = ()
         self._opening_count = 0
-        self._new_count = 0
-        """How many of the input's last items the session lacks."""
-        self._continues_chat = False
+        self._changes: Changes | None = None
+        self._steps: list[Item] = []
+        self._stored_step_count = 0
         self._system_texts: Sequence[str] | None = None
         self._input: Sequence[Item] = ()
         self._input_ids: Sequence[str] = ()
@@ -144,7 +144,7 @@ class PromptedRun:
         await self._history.clear_session()
 
     async def _begin_run(self, _history: list[Any], new_items: list[Any]) -> list[Any]:
-        self._run_memory = RunMemory(self._memory, self._options)
+        self._run_memory = AsyncRunMemory(self._memory, self._options)
         self._is_first_call = True
         self._input = new_items
         self._unstored_input = new_items
@@ -154,36 +154,50 @@ class PromptedRun:
         self._guardrails.begin_run()
         self._rejection = None
         self._writing = asyncio.Lock()  # the last run may have had another event loop
-        await self._run_memory.async_attempt(lambda: self._compare_input(new_items))
+        self._changes, self._steps, self._stored_step_count = None, [], 0
+        self._opening_count = len(list(takewhile(_read_system_text, new_items)))
+        await self._run_memory.attempt(self._compare_input)
         return new_items
 
-    async def _compare_input(self, new_items: Sequence[Item]) -> None:
+    async def _compare_input(self) -> None:
         """Read what the session has before the run, and find which of the run's input it lacks."""
-        stored = await self._read_both_ends()
-        self._opening_count = len(list(takewhile(_read_system_text, new_items)))
-        if not run_system.can_replace_system(stored, has_question=len(new_items) > self._opening_count):
-            self._opening_count = 0
-        self._system_texts = self._list_system_texts(stored, new_items[: self._opening_count])
+        changes = await self._run_memory.compare(self._build_chat(), latest=run_system.LATEST_MESSAGES)
+        stored = await self._read_both_ends(changes.comparison.latest)
+        opening = self._input[: self._opening_count]
+        if opening and not run_system.can_replace_system(stored, has_question=len(self._input) > len(opening)):
+            self._opening_count, opening = 0, ()
+            changes = await self._run_memory.compare(self._build_chat())
+        self._system_texts = self._list_system_texts(stored, opening)
         self._unanswered = _list_unanswered_inputs(stored)
-        latest = stored[-run_system.LATEST_MESSAGES :]
-        lines = [(view, _describe_line(self._to_item(view) or {}, str)) for view in latest]
-        comparison = ChatComparison(
-            latest, lines, [_describe_line(each, self._run_memory.as_stored) for each in new_items]
-        )
-        comparison.refuse_fork()
-        erased = await async_read_erasures(self._memory) if comparison.needs_erasures else None
-        self._new_count = len(new_items) - max(self._opening_count, comparison.find_start(erased, adopts_any=True))
-        self._continues_chat = comparison.continues_chat
-        self._unstored_input = self._drop_stored(new_items)
-        self._is_input_stored_early = bool(new_items) and not self._unstored_input
+        messages = [each for each in changes.messages if "run_system" not in each["data"]]
+        self._changes = changes._replace(messages=[*map(self._encode_opening, opening), *messages])
 
-    def _drop_stored(self, items: Sequence[Item]) -> Sequence[Item]:
-        """Return the run's input, or the runner's copy of it, without the history that the session has."""
-        return [*items[: self._opening_count], *items[max(self._opening_count, len(items) - self._new_count) :]]
+    def _build_chat(self) -> AppChat:
+        items, opening_count = self._input, self._opening_count
+        question = max((position for position, item in enumerate(items) if item.get("role") == "user"), default=0)
 
-    async def _read_both_ends(self) -> list[MessageView]:
+        def encode(position: int) -> list[Item]:
+            if position >= len(items):
+                return [self._steps[position - len(items)]]
+            item = items[position]
+            if position < opening_count:
+                return [self._encode_opening(item)]
+            return list(map(self._encode, claude.drop_thinking([item]) if position < question else [item]))
+
+        return AppChat.of(range(len(items) + len(self._steps)), encode)
+
+    def _encode_opening(self, item: Item) -> Item:
+        message = self._to_message(item)
+        aside = {**message["data"]["aside"], "content": item["content"]}
+        return run_system.mark_run_system(fit_message({**message, "data": {"aside": aside}}), item["role"])
+
+    def _encode(self, item: Item) -> Item:
+        message = self._to_message(_mark_if_stopped(item))
+        mark = {_INPUT_FIELD: True} if item.get("role") == "user" and any(item is each for each in self._input) else {}
+        return fit_message({**message, "data": {**message["data"], **mark}, "id": _choose_message_id(item)})
+
+    async def _read_both_ends(self, latest: list[MessageView]) -> list[MessageView]:
         """Return the messages among which the current system messages are."""
-        latest = await self._memory.latest(run_system.LATEST_MESSAGES)
         if len(latest) < run_system.LATEST_MESSAGES:
             return latest
         opening = (await self._memory.messages().page(None, limit=run_system.OPENING_MESSAGES)).items
@@ -199,42 +213,40 @@ class PromptedRun:
         return [text for text in map(_read_system_text, [*kept, *opening]) if text not in on_top]
 
     async def _store(self, items: Sequence[Item]) -> None:
+        """The runner's first items are its copy of the input."""
         memory = self._run_memory
-        is_answer = not self._unstored_input and any(_describe_line(each, str).kind == "answer" for each in items[-1:])
-        if memory.error and not is_answer:
-            return  # a later run catches up, if the app sends its chat
-        items = claude.drop_thinking(items) if memory.error else items
-        with memory.keeping_answer() if is_answer else nullcontext():
-            await _finish_write(memory.async_attempt(lambda: self._write(items)))
+        is_input = bool(self._unstored_input)
+        if self._find_rejection(items) and not is_input:
+            return None
+        if not is_input:
+            steps = map(self._encode, claude.drop_thinking(items) if memory.error else items)
+            self._steps += ({**step, "id": step["id"] or new_id()} for step in steps)
+        is_answer = not is_input and any(each.get("role") == "assistant" for each in items[-1:])
+        if is_answer and (self._input_ids or not memory.error):
+            memory.discard_kept()
+            return await _finish_write(memory.finish(lambda: self._write(items), self._build_chat))
+        if not memory.error:
+            await _finish_write(memory.attempt(lambda: self._write(items)))
+        if memory.error and is_input:  # it is kept with its first reply, since a guardrail may still reject it
+            self._unstored_input = ()
+        elif memory.error:
+            memory.keep(self._build_chat())
+        return None
 
-    async def _write(self, items: Sequence[Item]) -> None:
+    async def _write(self, items: Sequence[Item]) -> bool:
         async with self._writing:
             if self._find_rejection(items) and not self._unstored_input:
-                return
-            if self._unstored_input:
-                items = self._drop_stored(items)
-                items = claude.drop_thinking(items) if self._continues_chat else items  # missed turns had no prompt
-            messages = self._encode_input(items) if self._unstored_input else map(self._to_message, items)
-            written = await self._memory.add_all(
-                fit_message({**message, "id": _choose_message_id(item)})
-                for message, item in zip(messages, items, strict=True)
-            )
-            if self._unstored_input:
+                return True
+            if self._unstored_input and self._changes:
+                written = await self._run_memory.store(self._changes)
                 self._input_ids = [each.id for each in written if each.status == "created"]
-            self._unstored_input = ()
-            self._last_added = items
-
-    def _encode_input(self, items: Sequence[Item]) -> Iterator[Item]:
-        for position, item in enumerate(items):
-            message = self._to_message(item)
-            if position < self._opening_count:
-                aside = {**message["data"]["aside"], "content": item["content"]}
-                yield run_system.mark_run_system({**message, "data": {"aside": aside}}, item["role"])
-            elif item.get("role") == "user":
-                question = {**message, "data": {**message["data"], _INPUT_FIELD: True}}
-                yield mark_continuation(question) if self._continues_chat else question
+                self._unstored_input = ()
             else:
-                yield message
+                await self._run_memory.send_unstored()
+                await self._memory.add_all(self._steps[self._stored_step_count :])
+                self._stored_step_count = len(self._steps)
+            self._last_added = items
+        return True
 
     def _find_rejection(self, items: Sequence[Item]) -> InputGuardrailResult | None:
         """Return the verdict if these are the rejected run's input. The same arguments may also resume an older run."""
@@ -278,19 +290,21 @@ class PromptedRun:
     async def _withdraw_input(self) -> None:
         """Leave a placeholder for each item: an app that pops its rejected input must not erase an answer instead."""
         ids = self._input_ids[self._opening_count :]
-        opening = self._unstored_input[: self._opening_count]
-        count = len(ids) + len(self._unstored_input) - len(opening)
+        unstored = self._changes.messages if self._changes and self._unstored_input else ()
+        opening = unstored[: self._opening_count]
+        count = len(ids) + len(unstored) - len(opening)
+        self._run_memory.discard_kept()
         self._input_ids = ()
         self._unstored_input = ()
         if self._run_memory.error and not ids:
             return
         placeholder = {"role": "user", "content": WITHHELD_TEXT, "private": True}
-        await self._memory.add_all([*self._encode_input(opening), *[placeholder] * count])
+        await self._memory.add_all([*opening, *[placeholder] * count])
         await self._erase(ids)
 
     async def _build_model_input(self, call: CallModelData[Any]) -> ModelInputData:
         memory = self._run_memory
-        if not (self._is_first_call or memory.error or await memory.async_attempt(lambda: self._is_own_call(call))):
+        if not (self._is_first_call or memory.error or await memory.attempt(lambda: self._is_own_call(call))):
             return self._pass_on(call)
         if self._is_first_call or not memory.error:
             self._is_first_call = False
@@ -298,11 +312,11 @@ class PromptedRun:
             self._first_items = call.model_data.input[:1]
             _refuse_handoff_filters(call.agent.handoffs)
             self._guardrails.check_seen(call.agent)
-        if self._unstored_input and not memory.error:
+        if self._unstored_input:
             await self._store(self._unstored_input)
             self._is_input_stored_early = True
         await self._stop_if_rejected(call.model_data.input)
-        items = None if memory.error else await memory.async_attempt(lambda: self._read_prompt(call))
+        items = None if memory.error else await memory.attempt(lambda: self._read_prompt(call))
         await self._stop_if_rejected(call.model_data.input)
         if items is None:
             return self._pass_on(call)
@@ -321,7 +335,8 @@ class PromptedRun:
 
     async def _read_prompt(self, call: CallModelData[Any]) -> list[Any]:
         if self._system_texts is None:  # a resumed run
-            self._system_texts = self._list_system_texts(await self._read_both_ends(), ())
+            latest = await self._memory.latest(run_system.LATEST_MESSAGES)
+            self._system_texts = self._list_system_texts(await self._read_both_ends(latest), ())
         system = mend_texts("\n\n".join(filter(None, [call.model_data.instructions, *self._system_texts])))
         agent = call.agent
         options = resolve_prompt_options(self._options, call.context)
@@ -366,15 +381,16 @@ async def _finish_write(write: Awaitable[object]) -> None:
         raise
 
 
-def _describe_line(item: Item, as_stored: Callable[[str], str]) -> Line:
-    """Return what is compared of an item."""
-    if call_id := item.get("call_id"):
-        return describe_step("result" if "output" in item else "call", [call_id])
-    content = item.get("content") or ""
-    text = content if isinstance(content, str) else "".join(part.get("text") or "" for part in content)
-    if item.get("role") not in {"user", "assistant"} or text == WITHHELD_TEXT:
-        return Line("other")
-    return describe_words("question" if item["role"] == "user" else "answer", text, as_stored)
+def _mark_if_stopped(item: Item) -> Item:
+    """The SDK reports that an answer was cut off only for the Responses API."""
+    match item:
+        case {"role": "assistant", "status": "incomplete", "content": [*parts, {"text": str(text), **last}]}:
+            return {
+                **item,
+                "content": [*parts, {**last, "text": text.removesuffix(STOPPED_MARK).rstrip() + STOPPED_MARK}],
+            }
+        case _:
+            return item
 
 
 def _check_config(config: object) -> None:

@@ -4,6 +4,7 @@ from copy import copy
 from typing import Final
 
 from engram_client.errors import EngramError, OutcomeUnknownError, StrangerError, UnavailableError
+from engram_client.unstored_turns import UnstoredTurns
 
 SHORT_WAIT_S: Final = 2.0
 """How long a request waits if its chat can go on without memory."""
@@ -30,6 +31,7 @@ class Outage:
     """Threads may share it: a race costs at most one more wait."""
 
     def __init__(self) -> None:
+        self.unstored = UnstoredTurns()
         self._error: EngramError | None = None
         self._waited_at_s = 0.0
         self._skipped_count = 0

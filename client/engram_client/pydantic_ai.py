@@ -1,7 +1,7 @@
 """Memory and a budget for Pydantic AI's agents: `Agent(model, capabilities=[EngramCapability(session)])`.
 
-* The model sees the session, so a run needs no `message_history`, except to resume deferred calls. Of a history, the
-  session takes what follows its own last turn. Messages have no ids, so an edit needs a `rewind`. Do not call `save` as well.
+* The model sees the session, so a run needs no `message_history`, except to resume deferred calls. The session follows
+  a history that the app passes, and sets aside what an edit has replaced. Do not call `save` as well.
 * A step is stored before the next call of the model, or when the run has succeeded. Later changes to a stored message
   are not seen, except to its files. A question is stored once if it comes again before any reply.
 * What other capabilities add to a request is passed on, outside the budget, and is not stored.

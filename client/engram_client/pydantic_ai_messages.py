@@ -6,7 +6,7 @@ gets Pydantic AI's own message back.
 """
 
 from collections import defaultdict
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 from typing import Any, Final
 
@@ -28,7 +28,7 @@ from pydantic_ai.messages import (
     UserPromptPart,
 )
 
-from engram_client.chat_comparison import Line, describe_step, describe_words
+from engram_client.app_chat import STOPPED_MARK
 from engram_client.chat_history import HistoryEntry, Json, to_engram_messages
 from engram_client.framework_look_ups import UNAVAILABLE
 from engram_client.framework_messages import ORIGINAL_BYTES_MAX
@@ -120,16 +120,14 @@ def encode_for_prompt(message: ModelMessage) -> list[Json]:
     return [{**first, **fields}]
 
 
-def describe_line(message: ModelMessage, as_stored: Callable[[str], str]) -> Line:
-    """Return what is compared of a message of `split_requests`."""
-    if isinstance(message, ModelResponse):
-        if message.tool_calls:
-            return describe_step("call", (call.tool_call_id for call in message.tool_calls))
-        return describe_words("answer", "".join(_extract_texts(message)), as_stored)
-    part = message.parts[-1]
-    if isinstance(part, QUESTION_PARTS):
-        return describe_words("question", "".join(_extract_texts(message)), as_stored)
-    return describe_step("result", [getattr(part, "tool_call_id", None)])
+def mark_if_stopped(message: ModelMessage) -> ModelMessage:
+    """Return a message, or a marked copy of an answer that its model did not end."""
+    if not isinstance(message, ModelResponse) or message.tool_calls or not message.text:
+        return message
+    if message.finish_reason in {None, "stop", "tool_call"} and message.state not in {"incomplete", "interrupted"}:
+        return message
+    others = [part for part in message.parts if not isinstance(part, TextPart)]
+    return replace(message, parts=[*others, TextPart(message.text.removesuffix(STOPPED_MARK).rstrip() + STOPPED_MARK)])
 
 
 def outline_messages(messages: Iterable[ModelMessage]) -> list[Json]:

@@ -2,6 +2,7 @@
 
 from collections.abc import Sequence
 from dataclasses import replace
+from functools import partial
 from itertools import takewhile
 from typing import Any, Final
 
@@ -19,10 +20,12 @@ from pydantic_ai.messages import (
 )
 from pydantic_ai.models import ModelRequestContext
 
+from engram_client.app_chat import AppChat
+from engram_client.asynchronous.run_memory import AsyncRunMemory
 from engram_client.asynchronous.session import AsyncSession
 from engram_client.call_context import AddedContext, insert_context, renew_files, split_context
-from engram_client.chat_comparison import ChatComparison, mark_continuation
 from engram_client.chat_history import ChatHistory, Json
+from engram_client.identifiers import new_id
 from engram_client.message_limits import mend_texts
 from engram_client.model_families import drop_claude_thinking
 from engram_client.prompt import MEMORY_TOOL
@@ -35,17 +38,16 @@ from engram_client.pydantic_ai_messages import (
     QUESTION_PARTS,
     TurnDecoder,
     decode_entry,
-    describe_line,
     encode_for_prompt,
     join_texts,
+    mark_if_stopped,
     outline_messages,
     prepare_without_prompt,
     split_requests,
 )
-from engram_client.run_memory import RunMemory, async_read_erasures
 
 _EARLIER_MESSAGES_MAX: Final = 50
-"""So many are read when a run begins: to recognize its input, and for the thinking of earlier runs."""
+"""So many are read when a run begins: for the thinking of earlier runs."""
 
 
 class PromptedRun:
@@ -54,8 +56,13 @@ class PromptedRun:
     def __init__(self, session: AsyncSession, options: PromptOptions) -> None:
         self._session = session
         self._options = options
-        self._memory = RunMemory(session, options)
-        self._has_begun = False
+        self._memory = AsyncRunMemory(session, options)
+        self._input: Sequence[ModelMessage] | None = None
+        """None: the run has not reached its model."""
+        self._opening: Sequence[Any] = ()
+        self._steps: list[list[Json]] = []
+        self._is_input_stored = False
+        self._stored_step_count = 0
         self._earlier: Sequence[ModelMessage] = ()
         self._stored_replies: set[object] = set()
         self._stored_request_count = 0
@@ -70,18 +77,26 @@ class PromptedRun:
     async def build_request(self, ctx: RunContext[Any], request: ModelRequestContext) -> ModelRequestContext:
         """Store what is new in `request`, and return it with the prompt for its messages, if the node gives one."""
         memory = self._memory
-        if memory.error is None and (prompted := await memory.async_attempt(lambda: self._apply_prompt(ctx, request))):
+        history, additions = _split_additions(request.messages, ctx.messages)
+        history, contexts = _split_contexts(history, ctx.messages)
+        history = [_attach_tool_content(message, ctx.run_id, [ctx.prompt, *self._enqueued]) for message in history]
+        self._note_new(history, ctx.run_id)
+        apply_prompt = partial(self._apply_prompt, ctx, request, history, contexts)
+        if memory.error is None and (prompted := await memory.attempt(apply_prompt)):
             memory.record_prompt()
-            return prompted
+            return replace(prompted, messages=[*prompted.messages, *additions])
         memory.refuse_unredacted(lambda: outline_messages(request.messages))
         request = replace(request, messages=list(map(prepare_without_prompt, request.messages)))
         return offer_memory_tool(request, ()) if self._options.get("memory_tool") else request
 
-    async def _apply_prompt(self, ctx: RunContext[Any], request: ModelRequestContext) -> ModelRequestContext:
-        history, additions = _split_additions(request.messages, ctx.messages)
-        history, contexts = _split_contexts(history, ctx.messages)
-        history = [_attach_tool_content(message, ctx.run_id, [ctx.prompt, *self._enqueued]) for message in history]
-        await self._store(history, ctx.run_id)
+    async def _apply_prompt(
+        self,
+        ctx: RunContext[Any],
+        request: ModelRequestContext,
+        history: Sequence[ModelMessage],
+        contexts: Sequence[AddedContext],
+    ) -> ModelRequestContext:
+        await self._store()
         opening = _list_opening(history)
         instructions = request.model_request_parameters.instruction_parts or []
         system = mend_texts("\n\n".join(part.content for part in [*opening, *instructions]).strip())
@@ -99,49 +114,45 @@ class PromptedRun:
         request = replace(request, messages=messages)
         if options["cache_markers"]:
             request = enable_caching(request, is_explicit=bool(self._options.get("cache_markers")))
-        return replace(request, messages=[*_restore_framework_parts(request.messages, history), *additions])
+        return replace(request, messages=_restore_framework_parts(request.messages, history))
 
     async def finish(self, ctx: RunContext[Any], history: Sequence[ModelMessage]) -> None:
         """Store the end of a run. A question that never reached the model may have been rejected, and is left out."""
         history = [_attach_tool_content(message, ctx.run_id, [ctx.prompt, *self._enqueued]) for message in history]
-        if self._has_begun or not any(_has_question(each) for each in history if each.run_id == ctx.run_id):
-            with self._memory.keeping_answer():
-                await self._memory.async_attempt(lambda: self._store(history, ctx.run_id))
+        if self._input is not None or not any(_has_question(each) for each in history if each.run_id == ctx.run_id):
+            self._note_new(history, ctx.run_id)
+            if self._memory.error and not self._is_input_stored:
+                self._memory.keep(self._build_chat())
+            else:
+                await self._memory.finish(self._store, self._build_chat)
 
-    async def _store(self, history: Sequence[ModelMessage], run_id: str | None) -> None:
+    def _note_new(self, history: Sequence[ModelMessage], run_id: str | None) -> None:
         messages = list(split_requests(history))
-        if self._has_begun:
-            encoded = [
-                piece for message in self._find_new_steps(messages, run_id) for piece in encode_for_prompt(message)
-            ]
+        if self._input is None:
+            self._input = messages
+            self._opening = _list_opening(history)
         else:
-            encoded = await self._encode_input(messages, _list_opening(history))
-        await self._session.add_all(map(drop_claude_thinking, encoded) if self._memory.error else encoded)
-        self._has_begun = True
+            steps = map(_encode_step, self._find_new_steps(messages, run_id))
+            self._steps += ([{**first, "id": new_id()}, *pieces] for first, *pieces in steps)
         self._stored_replies.update(_identify(each) for each in messages if isinstance(each, ModelResponse))
         self._stored_request_count = len(_list_unanswered(messages))
 
-    async def _encode_input(self, messages: Sequence[ModelMessage], opening: Sequence[Any]) -> list[Json]:
-        """Return the engram messages for what the session lacks when a run begins."""
-        latest = await self._session.latest(_EARLIER_MESSAGES_MAX)
-        entries = [each for each in ChatHistory(FRAMEWORK, latest).all_entries if each.message.role != "system"]
-        stored = [(each.message, message) for each in entries for message in split_requests([decode_entry(each)])]
-        self._earlier = [message for _, message in stored]
-        sent = [describe_line(message, self._memory.as_stored) for message in messages]
-        comparison = ChatComparison(latest, [(view, describe_line(message, str)) for view, message in stored], sent)
-        comparison.refuse_fork()
-        erased = await async_read_erasures(self._session) if comparison.needs_erasures else None
-        start = comparison.find_start(erased, adopts_any=False)
-        if not stored:
-            new = _prepend(opening, messages[start:])
-        elif comparison.continues_chat and start <= comparison.turn_start:
-            new = list(messages[start:])
+    def _build_chat(self) -> AppChat:
+        """An agent's `system_prompt` is stored with a chat's first message."""
+        messages: list[Any] = [*_prepend(self._opening, self._input or ()), *self._steps]
+        return AppChat.of(messages, lambda each: each if isinstance(each, list) else _encode_step(each))
+
+    async def _store(self) -> bool:
+        if not self._is_input_stored:
+            changes = await self._memory.compare(self._build_chat(), latest=_EARLIER_MESSAGES_MAX)
+            entries = ChatHistory(FRAMEWORK, changes.comparison.latest).all_entries
+            self._earlier = [decode_entry(each) for each in entries if each.message.role != "system"]
+            await self._memory.store(changes)
         else:
-            new = _find_input(messages, self._earlier)
-        missed_count = max(0, comparison.turn_start - start)
-        missed = [drop_claude_thinking(piece) for each in new[:missed_count] for piece in encode_for_prompt(each)]
-        current = [piece for each in new[missed_count:] for piece in encode_for_prompt(each)]
-        return [*missed, *(map(mark_continuation, current) if comparison.continues_chat else current)]
+            pieces = [piece for step in self._steps[self._stored_step_count :] for piece in step]
+            await self._session.add_all(map(drop_claude_thinking, pieces) if self._memory.error else pieces)
+        self._is_input_stored, self._stored_step_count = True, len(self._steps)
+        return True
 
     def _find_new_steps(self, messages: Sequence[ModelMessage], run_id: str | None) -> list[ModelMessage]:
         def follows_stored_reply(message: ModelMessage) -> bool:
@@ -178,20 +189,8 @@ def _attach_tool_content(message: Any, run_id: str | None, user_contents: Sequen
     return replace(message, parts=[*results, *others])
 
 
-def _find_input(messages: Sequence[ModelMessage], stored: Sequence[ModelMessage]) -> list[ModelMessage]:
-    """Return the unanswered end of `messages`, as far as the session lacks it."""
-    unanswered = _list_unanswered(messages)
-    last_reply = messages[: len(messages) - len(unanswered)][-1:]
-    is_resumed = bool(unanswered) and not any(map(_has_question, unanswered))
-    if is_resumed and last_reply and not _has_calls_of(stored, last_reply[0]):  # a tool has failed its run
-        return [*last_reply, *unanswered]
-    stored_keys = list(map(_identify, _list_unanswered(stored)))
-    return [message for message in unanswered if _identify(message) not in stored_keys]
-
-
-def _has_calls_of(stored: Sequence[ModelMessage], reply: ModelMessage) -> bool:
-    """A front end that sends a reply back keeps the ids of its calls, but not its time."""
-    return _list_call_ids(reply) in [_list_call_ids(each) for each in stored if isinstance(each, ModelResponse)]
+def _encode_step(message: ModelMessage) -> list[Json]:
+    return encode_for_prompt(mark_if_stopped(message))
 
 
 def _list_call_ids(message: ModelMessage) -> list[str]:

@@ -256,8 +256,6 @@ class SessionMade(Result, frozen=True, kw_only=True, omit_defaults=True):
     secrets masked."""
     last: "LastSaid | None" = None
     """With `preview`: the latest message."""
-    erased: "ErasedMessages | None" = None
-    """With `preview`, for a single session and without `as_of`."""
 
 
 class SessionView(Result, frozen=True, kw_only=True, omit_defaults=True):
@@ -296,8 +294,6 @@ class SessionView(Result, frozen=True, kw_only=True, omit_defaults=True):
     secrets masked."""
     last: "LastSaid | None" = None
     """With `preview`: the latest message."""
-    erased: "ErasedMessages | None" = None
-    """With `preview`, for a single session and without `as_of`."""
 
 
 class Counts(Result, frozen=True, kw_only=True, omit_defaults=True):
@@ -342,15 +338,6 @@ class LastSaid(Result, frozen=True, kw_only=True, omit_defaults=True):
     """Its first 200 characters, in one line."""
     timestamp: str
     """When the message was said: the client's time, else when it was stored."""
-
-
-class ErasedMessages(Result, frozen=True, kw_only=True, omit_defaults=True):
-    """What was erased of a session's messages. It tells an app's copy of an erased message from one that was never stored."""
-
-    messages: int
-    """The number of erased messages."""
-    followed_by: int
-    """The number of messages after the last place at which one is erased; all if none is."""
 
 
 class SessionList(Result, frozen=True, kw_only=True, omit_defaults=True):
@@ -582,15 +569,83 @@ class Rewind(Result, frozen=True, kw_only=True, omit_defaults=True):
     replacement: "list[NewMessage] | None" = None
     """If given, that message is erased too, and these are added, with new ids; they may be of a chat API. In place of a
     private message, each is private unless it has `private: false`."""
+    keep: bool = False
+    """True: the messages move to the session `{session_id}.set-aside`, which no chat recalls."""
 
 
 class RewindDone(Result, frozen=True, kw_only=True, omit_defaults=True):
     """The result of a rewind."""
 
     erased: int
-    """How many messages the request erased, in this or an earlier attempt."""
+    """How many messages the request erased or set aside, in this or an earlier attempt."""
     messages: "list[Written]" = []
     """One result per message of `replacement`."""
+
+
+class ShownChat(Result, frozen=True, kw_only=True, omit_defaults=True):
+    """The chat that an app shows, or its end."""
+
+    messages: "list[ShownMessage]" = []
+    """Oldest first."""
+    has_earlier: bool = False
+    """The app has earlier messages than these."""
+    intent: str | None = None
+    """What the app says of its last question: it is new, or it replaces the one with its id."""
+    age_ms: int | None = None
+    """For a turn that a client has kept during an outage: how long ago it was."""
+    latest: int = 0
+    """How many of the session's last messages to return."""
+
+
+class ShownMessage(Result, frozen=True, kw_only=True, omit_defaults=True):
+    """What is compared of a message that the app shows."""
+
+    role: Role
+    """`tool` for every result of a call."""
+    text: str = ""
+    """Its words, of which the first 20 000 characters count."""
+    id: str | None = None
+    """The app's id."""
+    call_ids: list[str] = []
+    """The calls that it makes or answers."""
+    digest: str | None = None
+    """Tells two questions apart that differ only in their files, or after those characters."""
+
+
+class ChatComparison(Result, frozen=True, kw_only=True, omit_defaults=True):
+    """What makes the session follow the app's chat."""
+
+    needs_earlier: bool
+    """Earlier messages may change this result, so send those, too."""
+    missing: "list[MissingMessage]" = []
+    """The messages to add, in their order."""
+    rewind: "PlannedRewind | None" = None
+    """Set if they replace the session's end."""
+    warning: str | None = None
+    """Why messages are left out, or the model gets other ones than the app shows."""
+    last_id: str | None = None
+    """The session's last message that is no system message."""
+    latest: "list[MessageView]" = []
+    """The session's last messages, oldest first."""
+
+
+class MissingMessage(Result, frozen=True, kw_only=True, omit_defaults=True):
+    """A message that the session lacks."""
+
+    position: int
+    """Its place in the request's `messages`, from 0."""
+    fields: dict[str, Any] = {}
+    """Fields that replace its own; `id` is always among them."""
+    data: dict[str, Any] = {}
+    """Keys to add to its `data`, which later comparisons read."""
+
+
+class PlannedRewind(Result, frozen=True, kw_only=True, omit_defaults=True):
+    """The body of a rewind, whose `replacement` is the missing messages."""
+
+    to: str
+    keep: bool
+    """False only for an edit that the app has named."""
 
 
 class SessionChange(Result, frozen=True, kw_only=True, omit_defaults=True):

@@ -2,10 +2,12 @@
 
 from collections import Counter
 from collections.abc import Iterator, Sequence
+from datetime import datetime
 from functools import cache
 from pathlib import Path
 from typing import Final
 
+from engram_hooks.clock import unix_ns
 from engram_hooks.conversation import Conversation
 from engram_hooks.git import GitError, find_checkout
 from engram_hooks.ids import build_session_id
@@ -22,7 +24,9 @@ BATCH_MESSAGES: Final = 10
 class Importer:
     """One import, and what it has done so far."""
 
-    def __init__(self, hosts: Sequence[str]) -> None:
+    def __init__(self, hosts: Sequence[str], *, restores: bool = False) -> None:
+        """`restores`: also store what was said before its session was deleted, or its user forgotten."""
+        self._restores = restores
         self.counts: Counter[str] = Counter()
         self.problems: list[str] = []
         self.transcripts = [(host, transcript) for host in hosts for transcript in self._find_transcripts(host)]
@@ -76,8 +80,22 @@ class Importer:
         owner |= {"metadata": {"is_scripted": True}} if transcript.is_scripted else {}
         messages = list({message["id"]: message for message in found}.values())
         for start in range(0, len(messages), BATCH_MESSAGES):
-            batch = messages[start : start + BATCH_MESSAGES]
-            new = wait_for_node().store(conversation.session_id, owner, batch)
+            self._store_batch(conversation.session_id, owner, messages[start : start + BATCH_MESSAGES])
+
+    def _store_batch(self, session_id: str, owner: Json, batch: list[Json]) -> None:
+        said_s = min(datetime.fromisoformat(message["timestamp"]).timestamp() for message in batch)
+        age_ms = 0 if self._restores else round(unix_ns() / 1e6 - 1000 * said_s)
+        try:
+            new = wait_for_node().store(session_id, owner, batch, age_ms)
+        except RefusedError as error:
+            if error.code != "deleted_meanwhile":
+                raise
+            if len(batch) == 1:
+                self.counts["deleted"] += 1
+            else:  # the conversation may have gone on after the deletion
+                for message in batch:
+                    self._store_batch(session_id, owner, [message])
+        else:
             self.counts.update(new=new, known=len(batch) - new)
 
     def _build_messages(self, conversation: Conversation, entries: Sequence[Entry]) -> Iterator[Json]:

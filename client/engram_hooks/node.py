@@ -30,7 +30,7 @@ class RefusedError(HookError):
     @property
     def is_permanent(self) -> bool:
         """Whether the cause is the content of the request, so that it is useless to send it again."""
-        return self.code in _CONTENT_ERRORS or self.code == "session_conflict"
+        return self.code in _CONTENT_ERRORS or self.code in {"session_conflict", "deleted_meanwhile"}
 
 
 class Node:
@@ -47,7 +47,7 @@ class Node:
         """The addresses of the consoles. That of a local node has its key, so errors name `urls`."""
         return [format_console_url(url, key) for url, key in self._folder_keys.items()]
 
-    def request(self, method: str, path: str, body: Json | None = None) -> Any:
+    def request(self, method: str, path: str, body: Json | None = None, age_ms: int = 0) -> Any:
         """Return the JSON that the first node answers which is reachable and, for a write, leads.
 
         Raises:
@@ -57,7 +57,7 @@ class Node:
         failures = []
         for url in self.urls:
             try:
-                status, answer = self._send(url, path, method, body)
+                status, answer = self._send(url, path, method, body, age_ms)
             except (OSError, ValueError) as error:
                 failures.append(f"no usable answer from {url}: {error}")
                 continue
@@ -70,21 +70,27 @@ class Node:
                 return answer
         raise HookError("; ".join(failures))
 
-    def store(self, session_id: str, owner: Json, messages: list[Json]) -> int:
-        """Append messages, and return how many were new. One whose id is taken or was deleted counts as stored before."""
+    def store(self, session_id: str, owner: Json, messages: list[Json], age_ms: int = 0) -> int:
+        """Append messages, and return how many were new. One whose id is taken or was deleted counts as stored before.
+
+        Raises:
+            RefusedError: `deleted_meanwhile`, if their session or user was deleted within `age_ms`.
+        """
         path = f"/sessions/{quote(session_id, safe='')}/messages"
         try:
-            answer = self.request("POST", path, {"messages": messages, "session": owner})
+            answer = self.request("POST", path, {"messages": messages, "session": owner}, age_ms)
         except RefusedError as error:
             if error.code == "session_conflict" and "agent_id" in owner:  # it stays in the repository where it began
-                return self.store(session_id, {"user_id": owner["user_id"]}, messages)
+                return self.store(session_id, {"user_id": owner["user_id"]}, messages, age_ms)
             if error.code not in {"message_conflict", "message_deleted"}:
                 raise
-            return sum(self.store(session_id, owner, [each]) for each in messages) if len(messages) > 1 else 0
+            return sum(self.store(session_id, owner, [each], age_ms) for each in messages) if len(messages) > 1 else 0
         return sum(each["status"] == "created" for each in answer["messages"])
 
-    def _send(self, url: str, path: str, method: str, body: Json | None) -> tuple[int, Any]:
+    def _send(self, url: str, path: str, method: str, body: Json | None, age_ms: int) -> tuple[int, Any]:
         headers = {"Content-Type": "application/json", "User-Agent": "engram-hooks"}
+        if age_ms > 0:
+            headers["Engram-Age-Ms"] = str(age_ms)
         if key := os.environ.get("ENGRAM_KEY", "").strip():
             if not (key.isascii() and key.isprintable()):
                 raise HookError(f"ENGRAM_KEY has {len(key)} characters; it takes printable ASCII")

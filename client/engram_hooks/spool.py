@@ -45,17 +45,17 @@ def send_spooled(node: Node, until_s: float) -> None:
     """
     for path in list_spooled():
         with suppress(FileNotFoundError):  # another hook has sent it
-            _send(node, path.read_bytes())
+            _send(node, path)
             remove_file(path)
         if monotonic_s() > until_s:
             return
 
 
-def _send(node: Node, data: bytes) -> None:
+def _send(node: Node, path: Path) -> None:
     """Send a message. One that can never be stored is dropped, because it would hold up all later ones."""
     try:
-        session_id, owner, messages = json.loads(data)
-        node.store(session_id, owner, messages)
+        session_id, owner, messages = json.loads(path.read_bytes())
+        node.store(session_id, owner, messages, (unix_ns() - int(path.name.partition("-")[0])) // 1_000_000)
     except ValueError:
         record_error("a damaged file in the spool was dropped; `engram-hooks import` stores its message")
     except RefusedError as error:

@@ -1,4 +1,4 @@
-// The page is an ordinary `useChat` app: it knows nothing of engram.
+// The page is an ordinary `useChat` app: it knows nothing of engram, except whether a turn is saved.
 import { useChat } from "@ai-sdk/react";
 import { DefaultChatTransport, isToolUIPart, lastAssistantMessageIsCompleteWithApprovalResponses, type UIMessage } from "ai";
 import { type SyntheticEvent, useEffect, useState } from "react";
@@ -6,6 +6,7 @@ import { createRoot } from "react-dom/client";
 
 const query = new URLSearchParams(location.search);
 const user = query.get("user")?.trim() || "ann";
+const isNew = !query.get("chat");
 const id = query.get("chat") || crypto.randomUUID();
 const withUser = (path: string, more = {}) => `${path}?${new URLSearchParams({ user, ...more })}`;
 const timeZone = Intl.DateTimeFormat().resolvedOptions().timeZone;
@@ -49,17 +50,18 @@ function Chat({ stored }: { stored: UIMessage[] }) {
   function send(event: SyntheticEvent) {
     event.preventDefault();
     if (!isReady || !draft.text.trim()) return;
-    chat.sendMessage(draft);
+    const isEdit = chat.messages.some((message) => message.id === draft.messageId); // a regeneration may have removed it
+    chat.sendMessage(isEdit ? draft : { text: draft.text });
     setDraft({ text: "" });
   }
 
-  function showPart(part: UIMessage["parts"][number], key: number) {
+  function showPart(part: UIMessage["parts"][number], key: number, isLast: boolean) {
     if (part.type === "text") return <p key={key}>{part.text.trim()}</p>;
     if (!isToolUIPart(part)) return null;
     const decide = (approved: boolean) => chat.addToolApprovalResponse({ id: part.approval!.id, approved });
     return (
       <p key={key} className="tool">
-        Pin {JSON.stringify(part.input)}: {part.state === "approval-requested"
+        Pin {JSON.stringify(part.input)}: {part.state === "approval-requested" && isLast
           ? (
             <>
               <button type="button" onClick={() => decide(true)}>Approve</button>{" "}
@@ -86,10 +88,13 @@ function Chat({ stored }: { stored: UIMessage[] }) {
       <main aria-busy={!isReady}>
         {chat.messages.map((message) => (
           <article key={message.id} className={message.role}>
-            {message.parts.map(showPart)}
+            {message.parts.map((part, key) => showPart(part, key, message === chat.messages.at(-1)))}
             {isReady && showAction(message)}
           </article>
         ))}
+        {(chat.messages.findLast(({ role }) => role === "assistant")?.metadata as { isUnsaved?: boolean })?.isUnsaved && (
+          <p role="status">The memory cannot be reached, so your last turns are not saved yet.</p>
+        )}
         {chat.error && (
           <p role="alert">
             {chat.error.message} <button type="button" onClick={() => chat.regenerate()}>Retry</button>
@@ -115,7 +120,7 @@ function Chat({ stored }: { stored: UIMessage[] }) {
 
 const root = createRoot(document.getElementById("root")!);
 history.replaceState(null, "", withUser("/", { chat: id }));
-post("/api/messages").then(
+(isNew ? Promise.resolve([]) : post("/api/messages")).then(
   (stored) => root.render(<Chat stored={stored} />),
   (error) =>
     root.render(

@@ -8,6 +8,7 @@ import json
 import re
 import socket
 import threading
+import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
@@ -18,6 +19,7 @@ from uuid import uuid4
 from engram_client import Engram, Session
 from tests.chat_apis.provider import Provider
 from tests.client.frameworks.working_model import WorkingModel, serve_working_model
+from tests.deadlines import wait_until
 
 Json = dict[str, object]
 
@@ -26,24 +28,22 @@ class Adapter(NamedTuple):
     """What a framework can tell its adapter."""
 
     name: str
-    has_ids: bool
-    """Without the ids of messages, an edit looks like an older copy of the chat: the call is refused until the app rewinds."""
     takes_context_as: Literal["a message", "part of the question", "a system message"]
     """A framework that does not say which words are the user's can add context only as a system message."""
 
 
 ADAPTERS = (
-    Adapter("LangChain", has_ids=True, takes_context_as="part of the question"),
-    Adapter("Pydantic AI", has_ids=False, takes_context_as="part of the question"),
-    Adapter("OpenAI Agents SDK", has_ids=False, takes_context_as="a system message"),
+    Adapter("LangChain", takes_context_as="part of the question"),
+    Adapter("Pydantic AI", takes_context_as="part of the question"),
+    Adapter("OpenAI Agents SDK", takes_context_as="a system message"),
 )
 
 TYPESCRIPT_ADAPTERS = (
-    Adapter("AI SDK with chatRequest", has_ids=True, takes_context_as="a message"),
-    Adapter("AI SDK with only the last message", has_ids=True, takes_context_as="part of the question"),
-    Adapter("AI SDK", has_ids=False, takes_context_as="a system message"),
-    Adapter("LangChain.js", has_ids=True, takes_context_as="part of the question"),
-    Adapter("OpenAI Agents SDK for JavaScript", has_ids=False, takes_context_as="a system message"),
+    Adapter("AI SDK with chatRequest", takes_context_as="a message"),
+    Adapter("AI SDK with only the last message", takes_context_as="part of the question"),
+    Adapter("AI SDK", takes_context_as="a system message"),
+    Adapter("LangChain.js", takes_context_as="part of the question"),
+    Adapter("OpenAI Agents SDK for JavaScript", takes_context_as="a system message"),
 )
 
 
@@ -123,6 +123,7 @@ class App:
     model: WorkingModel
     relay: Relay
     session: Session
+    branches: Session
     chat: list[Json] = field(default_factory=list)
     told_count: int = 0
     goes_on: bool = True
@@ -161,6 +162,10 @@ class App:
     def stored(self) -> list[str]:
         return [message.content for message in self.session.messages(visible=True)]
 
+    @property
+    def set_aside(self) -> list[str]:
+        return [message.content for message in self.branches.messages()]
+
     def find_sent(self, *texts: str) -> list[str]:
         """Return those of some texts that the model's last request has, in its order, and as often."""
         return re.findall("|".join(map(re.escape, texts)), self.model.texts[-1])
@@ -178,7 +183,7 @@ def open_app(adapter: Adapter, run: Callable[[Json], Json], node_url: str) -> It
     name = uuid4().hex
     try:
         with serve_working_model() as model, Engram(node_url) as engram:
-            yield App(adapter, run, model, relay, engram.user(name).session(name))
+            yield App(adapter, run, model, relay, engram.user(name).session(name), engram.session(f"{name}.set-aside"))
     finally:
         relay.close()
 
@@ -269,44 +274,119 @@ def an_edit(app: App) -> None:
     app.say("Which dose for him?", "Give him 600 mg.")
     edited_id = app.chat[2]["id"]
     del app.chat[2:]
-    if not app.adapter.has_ids:
-        assert "session.rewind" in app.find_failure("My son weighs 16 kg.")
-        app.session.rewind(next(each for each in app.session.messages() if each.content == "Go ahead."))
 
     for weight in 16, 17:
         app.say(f"My son weighs {weight} kg.", f"{weight} it is.", message_id=edited_id)
         app.check_in_step()
         assert app.find_sent("61 kg", "600 mg") == []
-        if not app.adapter.has_ids:
-            return
         del app.chat[2:]
+    assert ("My son weighs 61 kg." in app.set_aside) != ("chatRequest" in app.adapter.name)
 
 
 def an_edit_during_an_outage(app: App) -> None:
     app.say("I have a question on fever.", "Go ahead.")
     app.say("My son weighs 61 kg.", "Give him 600 mg.")
     edited_id = app.chat[2]["id"]
-    del app.chat[2:]
     app.relay.set("down")
-    app.say("My son weighs 16 kg.", "Give him 160 mg.", message_id=edited_id)
+    for weight in 16, 17:
+        del app.chat[2:]
+        app.say(f"My son weighs {weight} kg.", f"Give him {weight}0 mg.", message_id=edited_id)
     app.relay.set("up")
 
-    if app.adapter.has_ids and "only the last" not in app.adapter.name:
-        app.say("How often?", "Twice a day.")
-        app.check_in_step()
-    else:
-        assert "session.rewind" in app.find_failure("How often?")
+    app.say("How often?", "Twice a day.")
+
+    app.check_in_step()
+
+
+def a_regeneration_during_an_outage(app: App) -> None:
+    app.say("Hello there.", "Good morning.")
+    app.say("Which day suits?", "Monday suits.")
+    question_id = app.chat[2]["id"]
+    del app.chat[2:]
+    app.relay.set("down")
+    app.say("Which day suits?", "Thursday suits.", message_id=question_id)
+    app.relay.set("up")
+
+    app.say("Book that one.", "Booked.")
+
+    app.check_in_step()
+    assert app.set_aside == ([] if "chatRequest" in app.adapter.name else ["Monday suits."])
+
+
+def a_question_alone_during_an_outage(app: App) -> None:
+    said = []
+    for state, day in ("up", "Friday"), ("down", "Saturday"), ("down", "Saturday"), ("up", "Sunday"):
+        app.relay.set(state)
+        app.chat.clear()
+        app.say(f"Make it {day}.", f"{day}, then.")
+        said += app.texts
+
+    assert app.stored == said
+    assert app.find_sent(*said) == said[:-1]
+
+
+def a_page_that_numbers_its_messages_anew(app: App) -> None:
+    for text, answer in ("I am allergic to peanuts.", "Noted."), ("Is it confirmed?", "It is."):
+        app.chat.clear()
+        app.say(text, answer, message_id="1", is_edit=False)
+
+    assert app.stored == ["I am allergic to peanuts.", "Noted.", *app.texts]
+
+
+def an_open_tab_after_a_deletion(app: App) -> None:
+    with Engram(app.relay.url) as engram:
+        for number, delete in enumerate([engram.user(app.session.session_id).forget, app.session.delete]):
+            app.say(f"I have had {number} fevers.", f"Get well after {number}.")
+            delete()
+
+            app.say(f"Thanks for {number}.", f"Goodbye to {number}.")
+            app.say(f"One more thing on {number}.", f"Go on about {number}.")
+
+            assert app.stored == app.texts[-4:]
+            assert app.find_sent(*app.texts) == app.texts[-4:-1]
+
+
+def let_kept_turns_age() -> None:
+    """A node knows the age of a kept turn only up to the time that its request takes."""
+    aged_s = time.perf_counter() + 0.5
+    wait_until(lambda: time.perf_counter() > aged_s)
+
+
+def a_deletion_during_an_outage(app: App) -> None:
+    app.say("Hello there.", "Good morning.")
+    app.relay.set("down")
+    app.say("I have lupus.", "Get well.")
+    let_kept_turns_age()
+    app.session.delete()
+    app.relay.set("up")
+
+    app.say("Thanks a lot.", "You are welcome.")
+
+    assert app.stored == app.texts[-2:]
+
+
+def an_answer_that_is_cut_off(app: App) -> None:
+    for reason in "length", "content_filter":
+        app.model.finish_reason = reason
+        app.say(f"Which dose, with {reason}?", "Take 50")
+    app.model.finish_reason = "stop"
+    app.say("Go on.", "0 mg.")
+
+    is_reported = app.adapter.name != "OpenAI Agents SDK"  # it drops the reason of Chat Completions
+    assert app.stored[1::2] == [*["Take 50" + " [… stopped]" * is_reported] * 2, "0 mg."]
 
 
 def a_request_that_comes_again(app: App) -> None:
     app.say("Hello there.", "Good morning.")
     app.say("Name my dog.", "Rex.")
+    question_id = app.chat[2]["id"]
     del app.chat[2:]
 
-    app.say("Name my dog.", "Fido.")
+    app.say("Name my dog.", "Fido.", message_id=question_id, is_edit=False)
 
     assert app.find_sent("Hello there.") == ["Hello there."]
-    assert (app.stored.count("Hello there."), app.stored[-1]) == (1, "Fido.")
+    app.check_in_step()
+    assert app.set_aside == ["Rex."]
 
 
 def added_context(app: App) -> None:
@@ -407,6 +487,12 @@ HABITS = (
     an_edit,
     an_answer_that_the_node_marks,
     an_edit_during_an_outage,
+    a_regeneration_during_an_outage,
+    a_question_alone_during_an_outage,
+    a_page_that_numbers_its_messages_anew,
+    an_open_tab_after_a_deletion,
+    a_deletion_during_an_outage,
+    an_answer_that_is_cut_off,
     a_request_that_comes_again,
     added_context,
     a_renewed_link,

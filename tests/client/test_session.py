@@ -320,17 +320,3 @@ def test_no_call_for_another_user_reads_or_erases_a_session(engram: Engram, sess
             call()
 
     assert len(ann.messages().all()) == 1
-
-
-@pytest.mark.parametrize(("erased", "later_count"), [("", 4), ("a", 3), ("ac", 1), ("bc", 1), ("d", 0), ("abcd", 0)])
-def test_a_view_says_how_many_messages_follow_the_last_erased_one(
-    session: Session, erased: str, later_count: int
-) -> None:
-    session.add_all(NewMessage(role="user", content="Hi", id=name) for name in "abcd")
-    for name in reversed(erased):
-        session.forget(name)
-
-    counts = session.view().erased
-
-    assert counts is not None
-    assert (counts.messages, counts.followed_by) == (len(erased), later_count)

@@ -215,6 +215,7 @@ CHAT: Mapping[str, st.SearchStrategy[ApiRequest]] = {
     "build_prompt": st.builds(lambda session, past: ApiRequest("build_prompt", (session,), body={}, writes_ago=past), SESSION, PAST),
     "build_user_prompt": st.builds(lambda owner, past: ApiRequest("build_user_prompt", (owner,), body={}, writes_ago=past), OWNER, PAST),
     "look_up": st.builds(lambda owner, text, past: ApiRequest("look_up", (owner,), body={"query": text}, writes_ago=past), OWNER, TEXT, PAST),
+    "compare_chat": st.builds(lambda name, item, text: ApiRequest("compare_chat", (name,), body={"messages": [{"role": "user", "text": text, "id": item}], "latest": 5}), SESSION, ITEM, TEXT),
     "rewind": st.builds(partial(_rewind_request, "rewind"), SESSION, ITEM, st.none() | ITEM),
     "rewind_user": st.builds(partial(_rewind_request, "rewind_user"), OWNER, ITEM, st.none() | ITEM),
 }  # fmt: skip

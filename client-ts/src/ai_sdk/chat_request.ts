@@ -9,7 +9,7 @@ import type { MessageHints } from "../frameworks/session_writer.ts";
 interface PageMessage {
   id: string;
   role: string;
-  parts?: readonly { type: string; text?: string; state?: string }[];
+  parts?: readonly ({ type: string; text?: string; state?: string } & Partial<PageMessage>)[];
 }
 
 /** The body that `useChat` sends: with the whole chat, or with only the last `message` if the route loads the rest. */
@@ -39,13 +39,18 @@ export function readChatRequest(request: ChatRequest): Page {
   const parts = (messages as PageMessage[]).flatMap((message) => message.parts ?? []);
   const stoppedTexts = parts.filter((part) => part.state === "streaming").flatMap((part) => part.text?.trim() || []);
   return {
-    questions: messages.filter((message) => message.role === "user").map(({ id, parts }) => ({
-      id,
+    questions: (messages as PageMessage[]).flatMap(listUserMessages).map(({ id, parts }) => ({
+      id: id!,
       words: parts && extractText(parts),
     })),
-    intent: isReplacing ? "replace" : trigger ? "new" : "unknown",
+    intent: isReplacing ? "replace" : trigger ? "new" : undefined,
     isStopped: (answer) => stoppedTexts.some((text) => extractWords(answer).endsWith(text)),
   };
+}
+
+/** What the user has added to a running loop is a part of the assistant's message. */
+function listUserMessages(message: PageMessage): Partial<PageMessage>[] {
+  return message.role === "user" ? [message] : message.parts?.filter((part) => part.type === "steering-message") ?? [];
 }
 
 /** Return the messages with only the user's words, under their ids, and apart from them what the app has added. */

@@ -9,8 +9,7 @@
 
 import { describeType } from "../arguments.ts";
 import { InvalidError } from "../errors.ts";
-import { type ChatMessage, extractText, isAnswer } from "../frameworks/messages.ts";
-import { STOPPED_MARK } from "../frameworks/new_messages.ts";
+import { type ChatMessage, isAnswer, isStoppedReason, markStopped } from "../frameworks/messages.ts";
 import {
   checkChat,
   checkMemoryOptions,
@@ -55,8 +54,8 @@ export function withMemory<Model extends LanguageModel>(
   const page = chatRequest === undefined ? undefined : readChatRequest(chatRequest);
   let intent = page?.intent;
 
-  function finishReply(reply: ChatMessage, followsId: string, isNext: boolean): ChatMessage {
-    const isStopped = page?.isStopped(reply) || (isNext && unfinishedStreams.has(session.id + followsId));
+  function finishReply(reply: ChatMessage, followsId?: string): ChatMessage {
+    const isStopped = page?.isStopped(reply) || (followsId !== undefined && unfinishedStreams.has(session.id + followsId));
     return isAnswer(reply) && isStopped ? markStopped(reply) : dropClaudeThinking(reply);
   }
 
@@ -78,7 +77,7 @@ export function withMemory<Model extends LanguageModel>(
       const prompt = await chat.readPrompt();
       return { model, converter, chat, prompt, signal, sessionId: session.id, isJson: params.responseFormat?.type === "json" };
     } finally {
-      if (intent && chat.isStored) intent = "new"; // a retry or a later step must not rewind again
+      if (intent && (chat.isStored || chat.isKept)) intent = "new"; // a retry or a later step must not rewind again
     }
   }
 
@@ -106,9 +105,10 @@ interface Call {
   signal?: AbortSignal;
 }
 
-/** Half an answer must not pass for the whole: "Take 50" may have been about to become "Take 500 mg". */
-function markStopped(answer: ChatMessage): ChatMessage {
-  return { role: "assistant", content: `${extractText(answer.content).trimEnd()} ${STOPPED_MARK}` };
+/** Return the message for a model's reply, with a mark if `end` says that it was cut off. */
+function encodeReply(converter: Converter, content: readonly any[], { finishReason }: any): ChatMessage | undefined {
+  const reply = converter.encodeReply(content);
+  return reply && isStoppedReason(finishReason?.unified ?? finishReason) ? markStopped(reply) : reply;
 }
 
 async function generate({ model, converter, chat, prompt }: Call): Promise<any> {
@@ -118,7 +118,7 @@ async function generate({ model, converter, chat, prompt }: Call): Promise<any> 
     const result = await model.doGenerate(converter.buildParams(prompt));
     usage = addUsage(usage, result.usage);
     const content = result.content.filter((part: any) => !isLookUp(part.toolName, prompt));
-    if (isFailure(result) || !await chat.addReply(converter.encodeReply(result.content), prompt)) {
+    if (isFailure(result) || !await chat.addReply(encodeReply(converter, result.content, result), prompt)) {
       return { ...result, usage, content: [...earlierParts, ...content] };
     }
     earlierParts.push(...content.filter((part: any) => part.type !== "text")); // as with any tool, `text` is the last step's
@@ -191,7 +191,7 @@ class Relay {
       if (!reply.finish) return;
       if (!reply.hasFailed) unfinishedStreams.delete(streamKey);
       usage = addUsage(usage, reply.finish.usage);
-      const isLookingUp = !reply.hasFailed && await chat.addReply(converter.encodeReply(reply.content), prompt);
+      const isLookingUp = !reply.hasFailed && await chat.addReply(encodeReply(converter, reply.content, reply.finish), prompt);
       if (!isLookingUp || this.#isCancelled) return send({ ...reply.finish, usage });
       if (reply.text) this.#separator = "\n\n";
       prompt = await chat.readPrompt();
@@ -219,8 +219,7 @@ class Relay {
         if (part.type !== "finish" && !lookUpIds.has(callId)) this.#sendPart(send, part);
       }
     } finally {
-      const isStopped = !reply.finish && !reply.hasFailed && (this.#isCancelled || this.#call.signal?.aborted);
-      if (isStopped && reply.text.trim()) {
+      if (!reply.finish && !reply.hasFailed && reply.text.trim()) {
         await this.#call.chat.addReply(markStopped({ role: "assistant", content: reply.text }), prompt);
       }
     }

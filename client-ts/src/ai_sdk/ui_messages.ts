@@ -4,6 +4,7 @@ import { CALL_OPTIONS, checkOptions, toArray } from "../arguments.ts";
 import type { CallOptions } from "../call.ts";
 import { decodePart, formatFileUrl } from "../frameworks/attachments.ts";
 import { type ChatMessage, extractText, fromStoredMessage, listParts, parseToolArguments } from "../frameworks/messages.ts";
+import { sendUnstored } from "../frameworks/session_writer.ts";
 import { tryParseJson } from "../responses.ts";
 import { MEMORY_TOOL } from "../search_context.ts";
 import { checkSession, type Session } from "../session.ts";
@@ -31,6 +32,7 @@ export async function loadMessages<Message = LoadedMessage>(session: Session, op
   checkSession("loadMessages", session, "latest");
   const { approvals = [], ...others } = checkOptions("loadMessages", options, ["approvals", ...CALL_OPTIONS]);
   const toolNames = toArray("approvals", approvals);
+  await sendUnstored(session, others);
   const messages = groupTurns(await session.messages(others).all());
   for (const message of messages) {
     // The SDK refuses a chat that has a call without a result.

@@ -2,6 +2,12 @@
 
 import type { MessageView } from "../wire.ts";
 
+const STOPPED_MARK = "[… stopped]";
+
+/** The words of the frameworks, and of the providers whose own words they pass on. */
+const STOPPED_REASON =
+  /^(length|max_tokens|model_context_window_exceeded|interrupted|incomplete|in_progress|failed|error|content.filter.*|refusal|safety|recitation|prohibited_content|spii|blocklist)$/i;
+
 export type Part =
   | { type: "text"; text: string }
   | { type: "image_url"; image_url: { url: string } }
@@ -14,6 +20,7 @@ export interface ToolCall {
 }
 
 export interface ChatMessage {
+  id?: string;
   role: string;
   content: string | Part[] | null;
   tool_calls?: ToolCall[];
@@ -29,10 +36,6 @@ export interface ChatMessage {
 export interface MessageData {
   /** Its id in the framework or the browser. */
   source_id?: string;
-  /** Of a question: a digest of the call that brought it. */
-  request?: string;
-  /** Of a question: that call had the session's turn before it, so another question after the same turn is a fork. */
-  continues_chat?: boolean;
   /** Of a tool's result in the AI SDK, unless that is a text. */
   output_type?: string;
 }
@@ -81,6 +84,17 @@ export function hasWords(turn: ChatMessage, question: ChatMessage): boolean {
   const shown = `\n\n${listTexts(turn).join("\n\n")}\n\n`;
   const texts = listTexts(question);
   return texts.length > 0 && texts.every((text) => shown.includes(`\n\n${text}\n\n`));
+}
+
+/** Return an answer that was cut off. Half an answer must not pass for the whole: "Take 50" may have been about to become "Take 500 mg". */
+export function markStopped(answer: ChatMessage): ChatMessage {
+  if (!isAnswer(answer)) return answer;
+  return { ...answer, content: `${extractText(answer.content).replace(STOPPED_MARK, "").trimEnd()} ${STOPPED_MARK}` };
+}
+
+/** Return whether a provider's reason for the end of a reply means that it was cut off. */
+export function isStoppedReason(reason: unknown): boolean {
+  return typeof reason === "string" && STOPPED_REASON.test(reason);
 }
 
 export function isQuestion(message: ChatMessage): boolean {

@@ -3,14 +3,17 @@
 import { checkOptions, checkType } from "../arguments.ts";
 import type { CallOptions } from "../call.ts";
 import { EngramError, InvalidError } from "../errors.ts";
+import { newId } from "../identifiers.ts";
 import { isOutage, SHORT_WAIT_MS } from "../outage.ts";
 import { MEMORY_TOOL, type ToolPromptOptions } from "../search_context.ts";
 import { checkSession, type Session } from "../session.ts";
+import type { UnstoredTurn } from "../unstored_turns.ts";
 import { type Addition, insertAdditions } from "./additions.ts";
 import { readTurns, type Turn } from "./cache_markers.ts";
 import { renewFiles } from "./current_files.ts";
 import { fitMessage, mendText } from "./limits.ts";
 import { type ChatMessage, extractText, isAnswer, isQuestion } from "./messages.ts";
+import { dropClaudeThinking } from "./replies.ts";
 import { type MessageHints, SessionWriter } from "./session_writer.ts";
 
 const PROMPT_OPTION_NAMES = [
@@ -84,6 +87,8 @@ export class PromptedChat {
   #isStored = false;
   /** The node has failed, and the app has been told. The rest of the call is without memory. */
   #hasFailed = false;
+  #replies: ChatMessage[] = [];
+  #kept: UnstoredTurn<Session> | undefined;
 
   constructor(session: Session, { onError, ...options }: WithMemoryOptions, call: ModelCall) {
     this.#session = session;
@@ -97,7 +102,7 @@ export class PromptedChat {
     // Its answer would pass for more of the one before.
     if (call.messages.slice(-1).some(isBlank)) throw new InvalidError("the user's message is blank; it takes a text or a file");
     this.#limits = { signal: call.signal, timeoutMs: onError && SHORT_WAIT_MS };
-    this.#writer = new SessionWriter(session, this.#messages, this.#system, this.#limits);
+    this.#writer = new SessionWriter(session, this.#messages, this.#limits);
   }
 
   /** The id of the session's last message, as far as this call knows. */
@@ -107,6 +112,11 @@ export class PromptedChat {
 
   get isStored(): boolean {
     return this.#isStored;
+  }
+
+  /** Whether the client keeps the call's messages for a later one. */
+  get isKept(): boolean {
+    return this.#kept !== undefined;
   }
 
   /** Add what the session lacks, and return what the model gets now; undefined if it gets the app's own messages. */
@@ -122,7 +132,18 @@ export class PromptedChat {
       return prompt;
     } catch (error) {
       if (!this.#report(error)) throw error;
+      if (!this.#isStored) this.keep();
     }
+  }
+
+  /** Keep the call's messages and its replies for a later call, in place of what was kept of this one. */
+  keep(): void {
+    const { intent, finishReply = (reply) => reply } = this.#call;
+    const messages = [...this.#messages.map((each) => isAnswer(each) ? finishReply(each) : each), ...this.#replies];
+    const { unstored } = this.#session.getOutage();
+    unstored.remove(this.#kept);
+    const turn = { session: this.#session, messages: messages.map(dropClaudeThinking), endedAtMs: performance.now() };
+    unstored.add(this.#kept = { ...turn, intent: this.#isStored ? undefined : intent });
   }
 
   /**
@@ -131,15 +152,23 @@ export class PromptedChat {
    * A stream that its user has stopped may run on. Its reply is not added after the next question, or to an erased one.
    */
   async addReply(reply: ChatMessage | undefined, prompt: ModelPrompt | undefined): Promise<boolean> {
-    if (!reply || !this.#isStored || (this.#hasFailed && !isAnswer(reply))) return false;
+    if (!reply) return false;
+    const fitted = fitMessage(reply);
     const isLookingUp = reply.tool_calls?.every((call) => isLookUp(call.function.name, prompt)) ?? false;
+    const isLate = !this.#isStored || this.#kept !== undefined;
+    this.#replies.push({ ...fitted, id: isLate ? newId() : this.#writer.deriveReplyId() });
+    if (isLate) {
+      this.keep();
+      return false;
+    }
     // What the user has seen is stored also after an abort, but nobody waits long for that.
     const limits = this.#call.signal?.aborted ? { timeoutMs: SHORT_WAIT_MS } : this.#limits;
     try {
-      if (await this.#attempt(limits, () => this.#writer.addReply(fitMessage(reply), limits))) return isLookingUp;
+      if (await this.#attempt(limits, () => this.#writer.addReply(fitted, limits))) return isLookingUp;
     } catch (error) {
       if (isAnswer(reply)) this.#reportUnstoredAnswer(error);
       else if (!this.#report(error)) throw error;
+      if (isOutage(error)) this.keep();
       return isLookingUp;
     }
     this.#session.warn(`a reply was not stored, because the session has changed since its call: ${this.#session.id}`);
@@ -148,14 +177,25 @@ export class PromptedChat {
 
   /**
    * Add the replies to the session's last question at a run's end, and return whether the session has that question. One that never
-   * reached the model is not stored.
+   * reached the model is not stored. `isAnswered`: this one has, so its turn is kept in an outage.
    */
-  async addNewReplies(): Promise<boolean> {
+  async addNewReplies(isAnswered = true): Promise<boolean> {
     try {
       return await this.#attempt(this.#limits, () => this.#writer.addNewReplies());
     } catch (error) {
       this.#reportUnstoredAnswer(error);
+      if (isOutage(error) && isAnswered) this.keep();
       return false;
+    }
+  }
+
+  /** Add what the session lacks, at a run's end. */
+  async addNewMessages(): Promise<void> {
+    try {
+      await this.#attempt(this.#limits, () => this.#writer.addNewMessages(this.#call));
+    } catch (error) {
+      this.#reportUnstoredAnswer(error);
+      if (isOutage(error)) this.keep();
     }
   }
 

@@ -4,7 +4,15 @@
 
 import { type Attachment, Attachments, decodePart, formatFileUrl } from "../frameworks/attachments.ts";
 import { isClaude, type Turn, type TurnPart } from "../frameworks/cache_markers.ts";
-import { buildToolCall, type ChatMessage, extractText, isQuestion, parseToolArguments } from "../frameworks/messages.ts";
+import {
+  buildToolCall,
+  type ChatMessage,
+  extractText,
+  isQuestion,
+  isStoppedReason,
+  markStopped,
+  parseToolArguments,
+} from "../frameworks/messages.ts";
 import type { ModelPrompt } from "../frameworks/prompted_chat.ts";
 import { buildThinkingField, isSignedByClaude } from "../frameworks/replies.ts";
 import { MEMORY_TOOL } from "../search_context.ts";
@@ -17,6 +25,8 @@ export type MarkerForm = "anthropic" | "openai";
 
 /** The agent's own copy of a look-up has an empty result, which would mislead its model. */
 const NO_RESULT = "[the results of this tool are not available to this agent]";
+
+const REASON_FIELDS = ["finish_reason", "finishReason", "stop_reason", "stopReason", "done_reason", "status"];
 
 const TEXT_AND_CALL_TYPES = ["text", "tool_use", "tool_call", "input_json_delta"];
 
@@ -81,7 +91,7 @@ export class Converter {
     const words = reply.text || readOtherWords(reply);
     const message = { role: "assistant", content: words.trim() ? words : null, data: { source_id: reply.id } };
     const tool_calls = (reply.tool_calls ?? []).map((call: any) => buildToolCall(call.id, call.name, call.args));
-    if (!tool_calls.length) return message.content ? [message] : [];
+    if (!tool_calls.length) return message.content ? [isStopped(reply) ? markStopped(message) : message] : [];
     this.#replies.set(tool_calls[0].id, reply);
     return [{
       ...message,
@@ -145,6 +155,12 @@ function readBlock(block: any): string | Attachment {
   const url = image_url?.url ?? image_url ?? block.url ?? source.url ?? file.file_data ?? block.file_data;
   const filename = metadata?.filename ?? file.filename ?? block.filename ?? block.fileId ?? block.title;
   return { mediaType, filename, url, data: block.data ?? source.data };
+}
+
+/** Each provider has its own field for the reason. A stream of OpenAI or Anthropic that has none has broken off. */
+function isStopped({ response_metadata: metadata, additional_kwargs }: any): boolean {
+  const reasons = REASON_FIELDS.flatMap((name) => metadata[name] ?? additional_kwargs[name] ?? []);
+  return reasons.length ? reasons.some(isStoppedReason) : ["openai", "anthropic"].includes(metadata.model_provider);
 }
 
 /** Return a refusal or a transcript, which LangChain does not count as text. */

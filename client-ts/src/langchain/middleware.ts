@@ -60,10 +60,11 @@ export function withMemory<const Others extends readonly object[] = []>(
   async function afterAgent(state: any, runtime: any): Promise<object | undefined> {
     const question = findQuestion(state.messages);
     const run = runs.end(question?.id);
-    const endOptions = run === "without memory" ? { ...options, onError() {} } : options; // the app knows already
-    const { messages } = new Converter(langChain, state.messages);
+    const endOptions = run?.isWithoutMemory ? { ...options, onError() {} } : options; // the app knows already
+    let { messages } = new Converter(langChain, state.messages);
+    if (run) messages = [...run.input, ...messages.slice(messages.findLastIndex(isQuestion) + 1)];
     const call = { messages, tools: [], isForClaude: false, signal: runtime.signal };
-    const isStored = await new PromptedChat(findSession(runtime), endOptions, call).addNewReplies();
+    const isStored = await new PromptedChat(findSession(runtime), endOptions, call).addNewReplies(run !== undefined);
     return run || isStored || !question ? undefined : { messages: [markRejected(langChain, question)] };
   }
 
@@ -78,9 +79,10 @@ export function withMemory<const Others extends readonly object[] = []>(
     const { signal } = request.runtime;
     const call = { ...splitQuestions(converter.messages, request.state), tools, isForClaude: form === "anthropic", signal };
     const chat = new PromptedChat(findSession(request.runtime), form ? options : { ...options, cache_markers: false }, call);
-    const prompt = runs.begin(questionId) === "without memory" ? undefined : await chat.readPrompt();
+    const run = runs.begin(questionId, call.messages.slice(0, call.messages.findLastIndex(isQuestion) + 1));
+    const prompt = run.isWithoutMemory ? undefined : await chat.readPrompt();
     if (!prompt) {
-      runs.goOnWithoutMemory(questionId);
+      run.isWithoutMemory = true;
       return await handler(converter.buildPlainRequest(request));
     }
     const offered = prompt.tool ? [{ type: "function", function: prompt.tool }, ...ownTools] : ownTools;

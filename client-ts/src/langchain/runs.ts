@@ -2,36 +2,38 @@
 
 // deno-lint-ignore-file no-explicit-any -- LangChain's types, without a dependency on it
 
+import type { ChatMessage } from "../frameworks/messages.ts";
 import type { MessageClasses } from "./converter.ts";
 
 /** A run that fails never says that it has ended. */
-const OPEN_RUNS_MAX = 10_000;
+const OPEN_RUNS_MAX = 1_000;
 
 /** In a question's `response_metadata`, which no provider gets. Without it, the turn would pass for one that the node has missed. */
 const REJECTED_FIELD = "engram_rejected";
 
-/** A run that has lost its memory stays without: Claude's thinking from those steps would not fit a prompt. */
-type RunState = "with memory" | "without memory";
+interface Run {
+  /** Its chat up to the question, from a request: the state lacks what other middleware has redacted there. */
+  input: readonly ChatMessage[];
+  /** A run that has lost its memory stays without: Claude's thinking from those steps would not fit a prompt. */
+  isWithoutMemory?: boolean;
+}
 
 /** The runs that have reached the model, by the id of their question. */
 export class OpenRuns {
-  #states = new Map<string | undefined, RunState>();
+  #runs = new Map<string | undefined, Run>();
 
-  begin(questionId: string | undefined): RunState {
-    if (!this.#states.has(questionId)) this.#states.set(questionId, "with memory");
-    if (this.#states.size > OPEN_RUNS_MAX) this.#states.delete(this.#states.keys().next().value);
-    return this.#states.get(questionId)!;
-  }
-
-  goOnWithoutMemory(questionId: string | undefined): void {
-    this.#states.set(questionId, "without memory");
+  begin(questionId: string | undefined, input: readonly ChatMessage[]): Run {
+    const run = Object.assign(this.#runs.get(questionId) ?? {}, { input });
+    this.#runs.set(questionId, run);
+    if (this.#runs.size > OPEN_RUNS_MAX) this.#runs.delete(this.#runs.keys().next().value);
+    return run;
   }
 
   /** Return how the run went; undefined if it never reached the model in this process. */
-  end(questionId: string | undefined): RunState | undefined {
-    const state = this.#states.get(questionId);
-    this.#states.delete(questionId);
-    return state;
+  end(questionId: string | undefined): Run | undefined {
+    const run = this.#runs.get(questionId);
+    this.#runs.delete(questionId);
+    return run;
   }
 }
 

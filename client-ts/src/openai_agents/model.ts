@@ -8,6 +8,7 @@
 
 import { describeType } from "../arguments.ts";
 import { InvalidError } from "../errors.ts";
+import { type ChatMessage, isStoppedReason, markStopped } from "../frameworks/messages.ts";
 import {
   checkChat,
   checkMemoryOptions,
@@ -53,7 +54,8 @@ export function withMemory(model: AgentModel, session: Session, options: WithMem
         const response = await model.getResponse(converter.buildRequest(prompt));
         if (usage) usage.add(response.usage);
         usage ??= response.usage;
-        if (!await chat.addReply(converter.encodeReply(response.output), prompt)) {
+        const reason = response.providerData?.choices?.[0]?.finish_reason;
+        if (!await chat.addReply(encodeReply(converter, response.output, reason), prompt)) {
           return { ...dropLookUps(response, prompt), usage };
         }
       }
@@ -64,14 +66,24 @@ export function withMemory(model: AgentModel, session: Session, options: WithMem
       let usage;
       for (let isFirst = true;; isFirst = false) {
         const prompt = await chat.readPrompt();
-        let done;
-        for await (const event of model.getStreamedResponse(converter.buildRequest(prompt))) {
-          if (event.type === "response_done") done = event;
-          else if (isFirst || event.type !== "response_started") yield event;
+        let done, reason;
+        let text = "";
+        try {
+          for await (const event of model.getStreamedResponse(converter.buildRequest(prompt))) {
+            const choice = event.event?.choices?.[0];
+            if (choice) reason = choice.finish_reason ?? reason ?? "interrupted"; // until a chunk has the reason
+            if (event.type === "output_text_delta") text += event.delta;
+            if (event.type === "response_done") done = event;
+            else if (isFirst || event.type !== "response_started") yield event;
+          }
+        } finally {
+          if (!done && text.trim() && request.signal?.aborted) {
+            await chat.addReply(markStopped({ role: "assistant", content: text }), prompt);
+          }
         }
         if (!done) return;
         usage = addUsage(usage, { requests: 1, ...done.response.usage });
-        if (!await chat.addReply(converter.encodeReply(done.response.output), prompt)) {
+        if (!await chat.addReply(encodeReply(converter, done.response.output, reason), prompt)) {
           return yield { ...done, response: { ...dropLookUps(done.response, prompt), usage } };
         }
       }
@@ -87,6 +99,12 @@ export async function storeLastResults(
 ): Promise<void> {
   const converter = new Converter({ input: history, tools: [], handoffs: [] });
   await new PromptedChat(checkChat(session), checkMemoryOptions(options), converter).addNewReplies();
+}
+
+/** Return the message for a model's reply, with a mark if it was cut off. `reason` is that of Chat Completions. */
+function encodeReply(converter: Converter, items: readonly any[], reason: unknown): ChatMessage | undefined {
+  const reply = converter.encodeReply(items);
+  return reply && [reason, items.at(-1)?.status].some(isStoppedReason) ? markStopped(reply) : reply;
 }
 
 function dropLookUps(response: any, prompt: ModelPrompt | undefined): object {

@@ -4,8 +4,19 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { createAnthropic } from "@ai-sdk/anthropic";
 import { createOpenAI } from "@ai-sdk/openai";
-import { APICallError, generateText, isStepCount, Output, streamText, tool } from "ai";
-import { withMemory } from "engram-js/ai-sdk";
+import {
+  APICallError,
+  convertToModelMessages,
+  experimental_createSteering,
+  generateText,
+  isStepCount,
+  Output,
+  readUIMessageStream,
+  streamText,
+  tool,
+  toUIMessageStream,
+} from "ai";
+import { storeLastResults, withMemory } from "engram-js/ai-sdk";
 import { z } from "zod";
 import { claudeReply, LARGE_PICTURE, openChat, PICTURE, recordRequests, waitFor } from "./chats.mjs";
 import { call, lookUp, scriptModel, untilAborted } from "./scripted_model.mjs";
@@ -100,14 +111,14 @@ test("the result of a run's last step is stored when the app sends it", async ()
   ]);
 });
 
-test("the same chat again replaces the last answer, but not under other instructions", async () => {
+test("the same chat again replaces the last answer, until the app shows that one again", async () => {
   const { chat, stored } = openChat();
-  const model = withMemory(scriptModel("Rex.", "Fido.", "Dog names"), chat);
+  const model = withMemory(scriptModel("Rex.", "Fido.", "Welcome."), chat);
   const messages = alternate("Hi", "Hello.", "Name my dog.");
   for (const _ of [1, 2]) await generateText({ model, messages });
   assert.deepEqual(await stored(), [...messages.map(format), "assistant: Fido."]);
-  await generateText({ model, messages, instructions: "Find a title." });
-  assert.ok((await stored()).includes("assistant: Fido."));
+  await generateText({ model, messages: [...messages, assistant("Rex."), user("Thanks.")] });
+  assert.deepEqual((await stored()).slice(3), ["assistant: Rex.", "user: Thanks.", "assistant: Welcome."]);
 });
 
 test("messages that leave out the session's last turn erase nothing, and are warned of", async () => {
@@ -115,7 +126,7 @@ test("messages that leave out the session's last turn erase nothing, and are war
   const model = withMemory(scriptModel("Rex.", "Tom."), chat);
   for (const pet of ["dog", "cat"]) await generateText({ model, messages: alternate("Hi", "Hello.", `Name my ${pet}.`) });
   assert.deepEqual(await stored(), alternate("Hi", "Hello.", "Name my dog.", "Rex.", "Name my cat.", "Tom.").map(format));
-  assert.match(warnings.join(), /call session.rewind, or with useChat pass chatRequest/);
+  assert.match(warnings.join(), /the session has turns that the app's messages lack/);
 });
 
 for (
@@ -263,7 +274,7 @@ test("after a call has waited for a silent node, later ones only probe it, and a
   });
   const model = withMemory(scriptModel(), chat, { onError: (error) => errors.push(error.message.match(/within (\S+) s/)[1]) });
   for (const prompt of ["A?", "B?", "C?"]) await generateText({ model, prompt });
-  assert.deepEqual([requests, errors], [["10", "1", "1"], ["2", "0.3", "0.3"]]);
+  assert.deepEqual([requests, errors], [[null, "1", "1"], ["2", "0.3", "0.3"]]);
   respond = () => Response.json({ code: "unauthenticated", detail: "wrong key" }, { status: 401 });
   await assert.rejects(generateText({ model, prompt: "D?" }), /unauthenticated/);
 });
@@ -284,12 +295,12 @@ test("the app's copy of a stream that broke off is stored as stopped", async () 
   assert.equal((await stored())[1], "assistant: Take 50 [… stopped]");
 });
 
-test("turns after a regenerated answer are caught up, and those after an erased turn are warned of", async () => {
-  for (const [erasedCount, expected] of [[1, ["Rex.", "And my cat?", "Tom."]], [2, []]]) {
+test("turns after a regenerated answer are caught up, and only an erased turn is left out", async () => {
+  for (const [erasedCount, expected] of [[1, ["Rex.", "And my cat?", "Tom."]], [2, ["Tom."]]]) {
     const { chat, stored, warnings } = openChat();
     await chat.addAll(alternate("Hi", "Hello.", "Name my dog.", "Fido."));
     for (let count = 0; count < erasedCount; count++) await chat.pop();
-    if (expected.length) await chat.add("Rex.", { role: "assistant" });
+    if (erasedCount === 1) await chat.add("Rex.", { role: "assistant" });
     const messages = alternate("Hi", "Hello.", "Name my dog.", "Rex.", "And my cat?", "Tom.", "Thanks.");
     await generateText({ model: withMemory(scriptModel(), chat), messages });
     assert.deepEqual((await stored()).slice(3, -2).map((line) => line.split(": ")[1]), expected);
@@ -390,14 +401,54 @@ test("the model gets the user's other chats, but not what is private, forgotten,
   assert.doesNotMatch(JSON.stringify(model.prompts), /seized|leaks|blue/);
 });
 
-test("a key that may not erase cannot regenerate, and the answer stays", async () => {
-  const denial = () => Promise.resolve(Response.json({ code: "forbidden", detail: "" }, { status: 403 }));
-  const { chat, stored } = openChat({ fetch: (url, init) => url.includes("/rewind") ? denial() : fetch(url, init) });
-  const settings = { model: withMemory(scriptModel("Rex."), chat), messages: alternate("Hi", "Hello.", "Name my dog.") };
-  await generateText(settings);
-  await assert.rejects(generateText(settings), { name: "DeniedError" });
-  assert.deepEqual(await stored(), alternate("Hi", "Hello.", "Name my dog.", "Rex.").map(format));
-});
+for (
+  const ending of [
+    { type: "finish", finishReason: { unified: "interrupted" }, usage: { inputTokens: {}, outputTokens: {} } },
+    [],
+  ]
+) {
+  test(`a stream that ends ${ending.type ? "as interrupted" : "without a finish"} is stored as stopped`, async () => {
+    const { chat, stored } = openChat();
+    const parts = [{ type: "text-start", id: "0" }, { type: "text-delta", id: "0", delta: "Take 50" }, ending].flat();
+    const model = { ...scriptModel(), doStream: () => Promise.resolve({ stream: ReadableStream.from(parts) }) };
+    await streamText({ model: withMemory(model, chat), prompt: "Dose?", onError() {} }).consumeStream();
+    assert.deepEqual(await stored(), ["user: Dose?", "assistant: Take 50 [… stopped]"]);
+  });
+}
+
+for (const hasOnFinish of [true, false]) {
+  test(`what the user adds to a running loop is theirs, ${hasOnFinish ? "at its end" : "from the next turn on"}`, async () => {
+    const { chat, stored } = openChat();
+    const model = scriptModel(call("find"), "Booked.", "Welcome.");
+    const experimental_steering = experimental_createSteering();
+    const find = { ...tools.find, execute: () => void experimental_steering.steer("Make it Saturday.") ?? "Free." };
+    const page = [];
+    const ask = async (text, settings) => {
+      page.push({ id: text, role: "user", parts: [{ type: "text", text }] });
+      const chatRequest = { messages: page, trigger: "submit-message" };
+      const messages = await convertToModelMessages(page);
+      const { stream } = streamText({
+        model: withMemory(model, chat, { chatRequest }),
+        messages,
+        tools: { find },
+        ...settings,
+      });
+      page.push((await Array.fromAsync(readUIMessageStream({ stream: toUIMessageStream({ stream }) }))).at(-1));
+    };
+    const expected = [
+      "user: Book Friday.",
+      "assistant: find()",
+      "tool: Free.",
+      "user: Make it Saturday.",
+      "assistant: Booked.",
+    ];
+    const onFinish = hasOnFinish ? storeLastResults(chat) : undefined;
+    await ask("Book Friday.", { experimental_steering, stopWhen: isStepCount(3), onFinish });
+    if (hasOnFinish) assert.deepEqual(await stored(), expected);
+    await ask("Thanks.");
+    assert.deepEqual(await stored(), [...expected, "user: Thanks.", "assistant: Welcome."]);
+  });
+}
 
 test("a tool's files are stored as files and not as text, and a denial with its reason", async () => {
   const { chat, stored } = openChat();

@@ -51,7 +51,10 @@ async def update_session(context: RequestContext) -> Reply:
             if change.user_id is UNSET:
                 version = await context.memory.changes.change_session(session, change)
             else:
-                version = await context.memory.merges.change_owner(session, check_id("user_id", change.user_id))
+                user_id = check_id("user_id", change.user_id)
+                if branches := await context.memory.set_aside.find(session_id):
+                    await context.memory.preparing.merges.change_owner(branches, user_id)
+                version = await context.memory.merges.change_owner(session, user_id)
             context.attempt.detail = version  # for its receipt, if nothing was written
     if _returns_resource(context):
         return _reply_with_version(version, view_session(await require_session(context, session_id)))

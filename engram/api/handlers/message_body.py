@@ -14,6 +14,7 @@ from engram.api.http.bodies import decode_json
 from engram.api.http.common_schemas import Id
 from engram.api.http.times import parse_time, parse_utc_offset
 from engram.api.http.validation_errors import describe_mismatch
+from engram.api.memory.rewinds import RewindRequest
 from engram.api.misplaced_fields import check_object, is_mark
 from engram.api.owner_check import ANY_OWNER, OwnerQuery
 from engram.api.schemas.resources import Metadata, SessionIfNew
@@ -96,6 +97,7 @@ class _RewindBody(Struct, kw_only=True, forbid_unknown_fields=True):
 
     to: Id
     replacement: Annotated[list[dict[str, Any]], Meta(max_length=BATCH_MESSAGES_MAX)] | None = None
+    keep: bool = False
 
 
 _OWN_FIELD_NAMES: Final = frozenset(_OwnFields.__struct_fields__)
@@ -119,13 +121,11 @@ def parse_message_body(data: bytes, new_id: IdGenerator, path_owner: OwnerQuery 
     return body
 
 
-def parse_rewind_body(
-    data: bytes, new_id: IdGenerator, owner: OwnerQuery = ANY_OWNER
-) -> tuple[str, Sequence[MessageDraft] | None]:
-    """Return the id that a rewind goes back to, and its replacement if it has one; raises like `parse_message_body`."""
+def parse_rewind_body(data: bytes, new_id: IdGenerator, owner: OwnerQuery = ANY_OWNER) -> RewindRequest:
+    """Return what a rewind is to do; raises like `parse_message_body`."""
     body = decode_json(data, _rewind_decoder)
     if body.replacement is None:
-        return body.to, None
+        return RewindRequest(body.to, None, body.keep)
     for position, message in enumerate(body.replacement):
         _check_misplaced(message, f"replacement[{position}].", (), owner)
     drafts = [
@@ -133,7 +133,7 @@ def parse_rewind_body(
         for position, message in enumerate(body.replacement)
     ]
     _check_total_size(drafts, len(data))
-    return body.to, drafts
+    return RewindRequest(body.to, drafts, body.keep)
 
 
 def _check_total_size(drafts: Sequence[MessageDraft], body_bytes: int) -> None:

@@ -12,13 +12,13 @@ from engram.api.http.parameters import IdParam
 from engram.api.http.responses import DELETED_HEADER, Reply, json_reply
 from engram.api.http.times import format_time
 from engram.api.http.versions import ETAG, build_etag_headers
+from engram.api.memory.set_aside import is_set_aside
 from engram.api.memory.writes import index_or_raise
 from engram.api.owner_check import ANY_OWNER
 from engram.api.query_params import AgentIdParam, AsOfQuery, PageQuery, ProjectParam, ReadQuery, UserIdParam
 from engram.api.request_context import QueryContext, RequestContext
 from engram.api.route import ADD_DATA_PROBLEMS, READ_PROBLEMS, WRITE_PROBLEMS, Route
 from engram.api.schemas.resources import (
-    ErasedMessages,
     NewSession,
     SessionIfNew,
     SessionList,
@@ -68,7 +68,9 @@ class SessionsQuery(PageQuery, frozen=True, kw_only=True):
     prefix: Annotated[IdParam, Meta(description="Only sessions whose id has this prefix.")] | None = None
     order: Annotated[
         Literal["asc", "desc", "active"],
-        Meta(description="Oldest or newest first; `active`: the one with the latest message first."),
+        Meta(
+            description="Oldest or newest first; `active`: the chat with the latest message first, without set-aside branches."
+        ),
     ] = "asc"
     preview: PreviewParam = False
 
@@ -120,7 +122,7 @@ async def _list_active_sessions(context: QueryContext[SessionsQuery]) -> Reply:
     next_cursor = (
         encode_cursor(active_sessions[limit - 1].last_message_index, list_key) if len(active_sessions) > limit else None
     )
-    rows = [active.session for active in active_sessions[:limit]]
+    rows = [active.session for active in active_sessions[:limit] if not is_set_aside(active.session)]
     return json_reply(
         SessionList(sessions=await _view_sessions(context, rows, with_preview=query.preview), next_cursor=next_cursor)
     )
@@ -145,9 +147,6 @@ async def get_session(context: QueryContext[SessionQuery]) -> Reply:
     """Return a session: its owner, its metadata and its counts."""
     row = await context.memory.whole_session(await require_session(context, context.path_params[0]))
     [view] = await _view_sessions(context, [row], with_preview=context.query.preview)
-    if context.query.preview and context.query.as_of is None:
-        erased_count, later_count = await context.memory.count_erased(row)
-        view.erased = ErasedMessages(messages=erased_count, followed_by=later_count)
     return json_reply(view, headers=build_etag_headers(row.version))
 
 
@@ -213,12 +212,14 @@ async def delete_session(context: RequestContext) -> Reply:
     """Delete a session. The response is sent when its text is erased from the log and the read models.
 
     If the erasure takes longer than 5 seconds the response is 504, and the erasure goes on. Afterwards the id can be
-    used for a new session.
+    used for a new session. The branches that were set aside from it are deleted, too.
     """
-    await context.wait_for_acknowledged_writes()  # the event says whose session it was
-    return await reply_when_erased(
-        context, await context.memory.delete_session(context.path_params[0], context.expected_owner.user_id)
-    )
+    [session_id] = context.path_params
+    async with context.memory.lock_session(session_id):
+        await context.wait_for_acknowledged_writes()  # the event says whose session it was
+        await context.memory.delete_set_aside(session_id)
+        receipt = await context.memory.delete_session(session_id, context.expected_owner.user_id)
+    return await reply_when_erased(context, receipt)
 
 
 async def put_visibility(context: RequestContext) -> Reply:

@@ -5,6 +5,7 @@ can come in between.
 """
 
 from collections.abc import Mapping, Sequence
+from itertools import batched
 
 from msgspec import UNSET, UnsetType
 from msgspec.json import encode
@@ -15,6 +16,7 @@ from engram.api.schemas.resources import SessionChange
 from engram.commands import EditDraft
 from engram.errors import NotFoundError, OverloadedError
 from engram.events import Event, MetadataValue
+from engram.limits import BATCH_MESSAGES_MAX
 from engram.projections.primary.rows import MessageRow, SessionRow
 from engram.projections.state_machine.state import Outcome
 from engram.recall.text.pleas import is_off_the_record
@@ -64,6 +66,17 @@ class TenantChanges(MemoryWriter):
         return await self._record_change(
             await add_note_deletions(self._services.reads, events), "message", message.message_id
         )
+
+    async def stop_recalling_replies(self, session: SessionRow, message: MessageRow) -> None:
+        """Give the replies to a person's message `recall: false`: they may repeat it."""
+        replies = [each for each in await self._read_replies(session, message) if each.recall]
+        for batch in batched(replies, BATCH_MESSAGES_MAX, strict=False):
+            drafts = [EditDraft(each.message_id, each.version, each.is_marked_private, recall=False) for each in batch]
+            at_ms = self._choose_time(max(each.edited_at_ms or 0 for each in batch))
+            events = commands.edit_messages(
+                tenant=self.tenant, session_id=session.session_id, drafts=drafts, at_ms=at_ms
+            )
+            await self._record(await add_note_deletions(self._services.reads, events))
 
     async def _read_replies(self, session: SessionRow, message: MessageRow) -> Sequence[MessageRow]:
         reply_ids = (await self.exchange(session, message)).reply_ids

@@ -15,6 +15,7 @@ from msgspec.structs import replace
 
 from engram import commands
 from engram.api.memory.notes import TenantNotes
+from engram.api.memory.set_aside import SetAside
 from engram.api.memory.writes import MemoryWriter
 from engram.errors import ForbiddenError, NotFoundError
 from engram.events import FILES_COLLECTION, NOTES_COLLECTION, Event
@@ -91,7 +92,8 @@ class TenantMentions(MemoryWriter):
         if scope.kind == "session":
             await self._check_session_visible(scope.owner_id)
             session = await self.session(scope.owner_id)
-            return () if session is None else (session,)
+            branches = await SetAside(self._services, self._access).find(scope.owner_id)
+            return [each for each in (session, branches) if each is not None]
         if self._access.reach.user_id not in {None, scope.owner_id}:
             raise NotFoundError("user", scope.owner_id)
         return await self._services.reads.owner_sessions(self.tenant, user_id=scope.owner_id)

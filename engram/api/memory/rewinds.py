@@ -20,6 +20,15 @@ RACE_MS: Final = 100
 """An edit counts as later than a message that was stored so shortly after it began: both were under way together."""
 
 
+class RewindRequest(NamedTuple):
+    """What a rewind is to do."""
+
+    message_id: str
+    replacement: Sequence[MessageDraft] | None
+    keep: bool = False
+    """The messages are set aside first."""
+
+
 class RewindResult(NamedTuple):
     """What a rewind did."""
 
@@ -33,8 +42,7 @@ async def rewind(
     memory: TenantMemory,
     attempt: Attempt,
     session_id: str,
-    message_id: str,
-    replacement: Sequence[MessageDraft] | None,
+    request: RewindRequest,
     vectors: Sequence[MessageVectors | None],
 ) -> RewindResult:
     """Erase the messages after one. With a `replacement`, erase that one too, and add those, in one entry.
@@ -46,6 +54,7 @@ async def rewind(
         InvalidError: Too many messages would be erased.
         ConflictError: The replacement has the id of a message that would be erased, or would follow a later message.
     """
+    message_id, replacement, keep = request
     check_id("to", message_id)
     if earlier := attempt.earlier:
         added = [(draft.message_id, Verdict(Outcome.DUPLICATE, earlier[0].log_index)) for draft in replacement or ()]
@@ -59,6 +68,9 @@ async def rewind(
     erased_ids = await _find_erased_ids(memory, attempt.began_ms, session, message, replacement) if message else ()
     if not (erased_ids or replacement):
         return RewindResult(memory.applied_index)
+    if keep and message and erased_ids:
+        first = message.ordinal + (replacement is None)
+        await memory.set_aside.copy(session, range(first, session.next_ordinal))
     attempt.detail = len(erased_ids)
     drafts, marks = replacement or (), memory.private_marks
     marked = await marks.mark_replacement(session, message, drafts) if message and drafts else drafts
@@ -69,11 +81,12 @@ async def rewind(
 
 async def clear(memory: TenantMemory, attempt: Attempt, session: SessionRow) -> int:
     """Erase the messages that a session had when the first attempt began; return the index of the last entry, or 0 without any."""
+    log_index = await memory.delete_set_aside(session.session_id)
     earlier = await attempt.find_earlier()
     attempt.is_resumable, attempt.detail = True, earlier[0].detail if earlier else attempt.began_ms
     before_index = earlier[0].log_index if earlier else memory.applied_index + 1
     read_ids = partial(memory.message_ids, session, until_ms=attempt.detail, before_index=before_index)
-    log_index, last_ordinal = 0, -1
+    last_ordinal = -1
     while ids_by_ordinal := await read_ids(after=last_ordinal, limit=BATCH_MESSAGES_MAX):
         log_index = (await memory.delete_messages(session.session_id, ids_by_ordinal.values())).log_index
         last_ordinal = max(ids_by_ordinal)

@@ -2,6 +2,7 @@
 
 import asyncio
 import gc
+import os
 from contextlib import AsyncExitStack, contextmanager
 from dataclasses import replace
 
@@ -25,6 +26,7 @@ from engram_client.langchain_agents import EngramMiddleware
 from engram_client.openai_agents import EngramSession
 from engram_client.pydantic_ai import EngramCapability
 from tests.client.habits import ADAPTERS, HABITS, open_app
+from tests.client.random_chats import RandomChat
 
 # Of the connections that frameworks keep for good.
 pytestmark = pytest.mark.filterwarnings("ignore::ResourceWarning")
@@ -156,6 +158,12 @@ every_adapter = pytest.mark.parametrize("adapter", ADAPTERS, ids=lambda adapter:
 def test_an_adapter_follows_a_habit(habit, adapter, node):
     with open_python_app(adapter, node) as app:
         habit(app)
+
+
+@pytest.mark.parametrize("seed", range(int(os.environ.get("CHATS", "1"))))
+def test_a_random_chat_loses_nothing_and_revives_nothing(seed, node, engram):
+    with open_python_app(ADAPTERS[0], node) as app:
+        RandomChat(app, engram, seed).play(30)
 
 
 @every_adapter

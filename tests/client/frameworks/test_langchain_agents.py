@@ -136,7 +136,7 @@ def test_150_steps_and_a_second_run_keep_the_budget_with_three_requests_each(mod
     assert TASK in model.texts[-1]
     assert ANSWER in model.texts[-1]
     assert EngramChatMessageHistory(session).messages == first + second
-    assert len(sizes) == 3 * 152 + 1
+    assert len(sizes) == 3 * 152
     assert max(sizes) < 1.1 * max(sizes[:10])
 
 
@@ -615,13 +615,57 @@ def test_a_node_that_is_down_stops_the_run(model):
     assert not model.requests
 
 
-def test_another_question_under_a_stored_id_is_an_edit_and_an_older_copy_does_not_undo_it(model, session):
-    ask(build(model, session), HumanMessage(TASK, id="1"))
-    ask(build(model, session), HumanMessage("Stop.", id="1"))
+def test_an_edit_is_set_aside_and_comes_back_when_the_app_returns_to_its_branch(model, session):
+    history = ask(build(model, session), "Hello.")
+    model.answer = "All pages are checked."
+    branch = ask(build(model, session), *history, HumanMessage(TASK, id="1"))
+    model.answer = ANSWER
+    ask(build(model, session), *history, HumanMessage("Stop.", id="1"))
+    assert list_texts(session)[2:] == ["Stop.", ANSWER]
 
-    ask(build(model, session), HumanMessage(TASK, id="1"), AIMessage("All pages are checked."), "Thanks.")
+    ask(build(model, session), *branch, "Thanks.")
 
-    assert list_texts(session) == ["Stop.", ANSWER, "Thanks.", ANSWER]
+    assert list_texts(session)[2:] == [TASK, "All pages are checked.", "Thanks.", ANSWER]
+
+
+def test_a_long_history_is_stored_whole_and_an_early_edit_is_found(model, session):
+    history = [(role, f"Line {number}.") for number, role in enumerate(["user", "assistant"] * 1100)]
+    for question in "One.", "Two.":
+        history = ask(build(model, session), *history, question)
+    assert list_texts(session) == [each.text for each in history]
+
+    ask(build(model, session), *history[:2100], HumanMessage("Edited.", id=history[2100].id))
+
+    assert list_texts(session)[2099:] == ["Line 2099.", "Edited.", ANSWER]
+
+
+def test_an_answer_that_could_not_be_stored_is_sent_first_without_on_error(model, node, session):
+    with closing(Relay(node.url)) as relay, Engram(relay.url, timeout_s=0.5) as client:
+        agent = build(model, client.session(session.session_id))
+        model.meanwhile = lambda: relay.set("down")
+        ask(agent, TASK)
+        model.meanwhile = None
+        relay.set("up")
+        ask(agent, "Thanks.")
+
+    assert list_texts(session) == [TASK, ANSWER, "Thanks.", ANSWER]
+
+
+@pytest.mark.parametrize(
+    ("metadata", "is_marked"),
+    [
+        ({"model_provider": "openai"}, True),
+        ({"model_provider": "openai", "status": "incomplete"}, True),
+        ({"model_provider": "anthropic", "stop_reason": "max_tokens"}, True),
+        ({"finish_reason": "SAFETY"}, True),
+        ({"model_provider": "anthropic", "stop_reason": "end_turn"}, False),
+        ({}, False),
+    ],
+)
+def test_an_answer_that_did_not_end_is_marked(metadata, is_marked, model, session):
+    ask(build(model, session), "Dose?", AIMessage("Take 50", response_metadata=metadata), "Go on.")
+
+    assert list_texts(session)[1] == "Take 50" + " [… stopped]" * is_marked
 
 
 def test_a_checkpointer_catches_up_after_an_outage_but_not_with_a_rejected_question(model, node, session):

@@ -81,6 +81,7 @@ class WorkingModel:
     def __init__(self) -> None:
         self.url = ""
         self.answer = ANSWER
+        self.finish_reason = "stop"
         self.plan: list[Step | None] = []
         self.requests: list[Json] = []
         self.is_stubborn = False
@@ -146,7 +147,11 @@ class WorkingModel:
                 | ({"index": at} if body.get("stream") else {})
                 for at, (call_id, name, arguments) in enumerate(calls)
             ]
-        choice = {"index": 0, "delta" if body.get("stream") else "message": message, "finish_reason": "stop"}
+        choice = {
+            "index": 0,
+            "delta" if body.get("stream") else "message": message,
+            "finish_reason": self.finish_reason,
+        }
         response = {"id": f"chatcmpl_{number}", "created": 1, "model": body["model"], "choices": [choice]}
         response["object"] = "chat.completion.chunk" if body.get("stream") else "chat.completion"
         return f"data: {json.dumps(response)}\n\ndata: [DONE]\n\n" if body.get("stream") else response

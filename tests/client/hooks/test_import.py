@@ -67,6 +67,20 @@ def test_what_was_deleted_or_turned_off_is_not_imported(connected: Home, engram:
     assert (completed.returncode, connected.list_stored()) == (0, CLAUDE_TEXTS[1:])
 
 
+def test_a_deleted_session_is_imported_again_only_on_request(connected: Home, engram: Engram) -> None:
+    write_claude(connected, "a", CLAUDE)
+    connected.command("import")
+    engram.session(f"claude-{connected.path.name}-a").delete()
+
+    completed = connected.command("import")
+    left = connected.list_stored()
+    connected.command("import", "--restore")
+
+    assert (completed.returncode, left) == (0, [])
+    assert f"{len(CLAUDE_TEXTS)} messages of deleted conversations were left out" in completed.stdout
+    assert connected.list_stored() == CLAUDE_TEXTS
+
+
 def test_a_damaged_line_is_named_and_the_answer_after_it_is_left_out(connected: Home) -> None:
     path = write_claude(connected, "a", CLAUDE.replace("the login page</command-args>", "<private>\n") + '{"type":"us')
 

@@ -160,8 +160,10 @@ def test_the_chat_outlasts_a_killed_node_whose_session_then_catches_up(browser, 
         for question in questions[1:-1]:
             send(page, question)
             expect(page.get_by_role("alert")).to_have_count(0)
+            expect(page.get_by_role("status")).to_contain_text("not saved")
         node.start()
         send(page, questions[-1])
+        expect(page.get_by_role("status")).to_have_count(0)
         shown = list_shown(page)
         page.reload()
 

@@ -39,6 +39,15 @@ export interface ChangedRecord {
   after: RecordVersion;
 }
 
+export interface ChatComparison {
+  needs_earlier: boolean;
+  missing: MissingMessage[];
+  rewind: PlannedRewind | null;
+  warning: string | null;
+  last_id: string | null;
+  latest: MessageView[];
+}
+
 export interface ChatMessage {
   role: "assistant" | "system" | "tool" | "user" | "developer" | "function";
   content?: string | Record<string, unknown>[] | null;
@@ -387,11 +396,6 @@ export interface EntityView {
   name: string;
   entity_type: "Organization" | "Other" | "Person" | "Place";
   attributes?: Record<string, string>;
-}
-
-export interface ErasedMessages {
-  messages: number;
-  followed_by: number;
 }
 
 export interface EventHistory {
@@ -1002,6 +1006,12 @@ export interface MessagesWithoutText {
   latest: MessageReference[];
 }
 
+export interface MissingMessage {
+  position: number;
+  fields: Record<string, unknown>;
+  data: Record<string, unknown>;
+}
+
 export interface ModelCheckView {
   status: "failed" | "off" | "passed" | "pending";
   points: number | null;
@@ -1204,6 +1214,11 @@ export interface PathView {
   path: EdgeView[] | null;
 }
 
+export interface PlannedRewind {
+  to: string;
+  keep: boolean;
+}
+
 export interface Problem {
   type: string;
   title: string;
@@ -1354,6 +1369,7 @@ export interface ReplacedNote {
 export interface Rewind {
   to: string;
   replacement?: NewMessage[] | null;
+  keep?: boolean;
 }
 
 export interface RewindDone {
@@ -1467,7 +1483,6 @@ export interface SessionMade {
   abandoned?: GivenUp;
   title?: string | null;
   last?: LastSaid | null;
-  erased?: ErasedMessages;
 }
 
 export interface SessionQuestion {
@@ -1494,7 +1509,6 @@ export interface SessionView {
   abandoned: GivenUp;
   title?: string | null;
   last?: LastSaid | null;
-  erased?: ErasedMessages;
 }
 
 export interface SharedKnowledgeView {
@@ -1511,6 +1525,22 @@ export interface Shown {
   text?: string;
   file?: string | null;
   name?: string | null;
+}
+
+export interface ShownChat {
+  messages: ShownMessage[];
+  has_earlier?: boolean;
+  intent?: "new" | "replace" | null;
+  age_ms?: number | null;
+  latest?: number;
+}
+
+export interface ShownMessage {
+  role: "assistant" | "system" | "tool" | "user";
+  text?: string;
+  id?: string | null;
+  call_ids?: string[];
+  digest?: string | null;
 }
 
 export interface SnapshotTaken {
