@@ -10,13 +10,13 @@ import asyncio
 from google.adk.agents import Agent
 from google.adk.runners import Runner
 from google.adk.sessions import InMemorySessionService
-from google.adk.tools import preload_memory
+from google.adk.tools import load_memory
 from google.genai.types import Content, Part
 
 from engram_client import AsyncEngram
 from engram_client.google_adk import EngramMemoryService
 
-agent = Agent(name="friend", model="gemini-3.5-flash", tools=[preload_memory])
+agent = Agent(name="friend", model="gemini-3.5-flash", tools=[load_memory])
 
 
 async def answer(runner: Runner, day: str, question: str) -> str:

@@ -73,7 +73,7 @@ def _extract_texts(value: Any) -> Iterator[str]:
         for each in value:
             yield from _extract_texts(each)
     elif isinstance(value, dict):
-        for key in ("text", "content", "parts", "output"):
+        for key in ("text", "content", "parts", "output", "response", "result", "memories"):
             yield from _extract_texts(value.get(key))
 
 
@@ -143,12 +143,16 @@ def _handle_anthropic_messages(body: Json) -> Json:
 
 
 def _handle_generate_content(body: Json) -> Json:
-    """Respond like Google's generateContent."""
+    """Respond like Google's generateContent. Given ADK's tool `load_memory`, the model calls that first."""
     contents = body["contents"]
     if [each for each in contents if each.get("role") not in {"user", "model"} or not each.get("parts")]:
         raise RefusedError("Please use a valid role: user, model, and parts that are not empty.")
-    text = reply_to([*_extract_texts(body.get("systemInstruction")), *_extract_texts(contents)])
-    content = {"role": "model", "parts": [{"text": text}]}
+    texts = [*_extract_texts(body.get("systemInstruction")), *_extract_texts(contents)]
+    loaded = contents[-1]["parts"][0].get("functionResponse")
+    part: Json = {"text": reply_to([*_extract_texts(loaded), *texts])}
+    if loaded is None and "load_memory" in json.dumps(body.get("tools")):
+        part = {"functionCall": {"name": "load_memory", "args": {"query": texts[-1]}}}
+    content = {"role": "model", "parts": [part]}
     return {"candidates": [{"content": content, "finishReason": "STOP", "index": 0}], "modelVersion": "1"}
 
 

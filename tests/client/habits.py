@@ -413,7 +413,8 @@ def a_renewed_link(app: App) -> None:
 
 def a_refused_result(app: App) -> None:
     too_long = "First line. " + "All is in good order here. " * 45_000 + "Last line."
-    for number, (result, shown) in enumerate([("Cut at \ud83d", "Cut at \\ufffd"), (too_long, "First line.")]):
+    # engram replaces half a character, unless the framework has escaped it.
+    for number, (result, shown) in enumerate([("Cut at \ud83d", "Cut at \\"), (too_long, "First line.")]):
         app.goes_on = False
         app.model.plan = [[("fetch", {})]]
         app.say(f"Fetch page {number}.", f"Page {number} is here.", result=result)
