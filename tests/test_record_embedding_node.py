@@ -21,7 +21,7 @@ from tests.node.test_server import samples
 from tests.recall.test_files import build_sections
 from tests.server_process import ServerProcess
 
-pytestmark = pytest.mark.node
+pytestmark = [pytest.mark.node, pytest.mark.long]
 
 WIDTH = 64
 STATUS = "/admin/reembed/records"

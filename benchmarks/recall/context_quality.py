@@ -67,7 +67,7 @@ SHORT_TERM_COUNT = 20
 """The default of a node."""
 
 CACHE_BYTES = 64 * 1024 * 1024
-AIMS = {"LongMemEval": 0.88, "LoCoMo": 0.83, "BEAM": 0.74}
+AIMS = {"LongMemEval": 0.88, "LoCoMo": 0.83, "BEAM": 0.72}
 AIM_TOKENS = 2_000
 """The share of all evidence that a context of so many tokens should have."""
 

@@ -48,6 +48,7 @@ export const BUILD_CONTEXT_OF_OWNER: Route = ["POST", "/context", false];
 export const GET_USER_CONTEXT: Route = ["GET", "/users/{}/context", false];
 export const BUILD_USER_CONTEXT: Route = ["POST", "/users/{}/context", false];
 export const LOOK_UP: Route = ["POST", "/users/{}/look_up", false];
+export const LIST_PROFILE: Route = ["GET", "/users/{}/profile", false];
 export const SEARCH_OF_OWNER: Route = ["POST", "/search", false];
 export const SEARCH_OF_USER: Route = ["POST", "/users/{}/search", false];
 export const SEARCH: Route = ["POST", "/sessions/{}/search", false];

@@ -234,6 +234,14 @@ export class User {
     return (await this.#transport.request<wire.FactList>(call)).facts;
   }
 
+  /** Return the user's own lasting sentences with which a new chat would begin, the oldest first. */
+  async profile(options: { as_of?: AsOf; agent_id?: string } & ProjectOption & CallOptions = {}): Promise<wire.ProfileLine[]> {
+    options = checkOptions("user.profile", options, ["as_of", "agent_id", "project", ...CALL_OPTIONS]);
+    const { as_of, agent_id, project, ...rest } = options;
+    const call = { ...rest, route: routes.LIST_PROFILE, pathParams: [this.id], query: { as_of, agent_id, project } };
+    return (await this.#transport.request<wire.ProfileLines>(call)).lines;
+  }
+
   /** Have the model read the user's unread messages now, the oldest session first. Repeat it while `pending_messages` is not 0. */
   async learn(options: LearnOptions = {}): Promise<wire.LearningProgress> {
     options = checkOptions("user.learn", options, LEARN_OPTIONS);

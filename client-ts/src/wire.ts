@@ -946,7 +946,7 @@ export interface Item {
   masked?: boolean;
   /** The user of `shared` whose memory it is from. */
   shared_by?: string | null;
-  /** True: a prompt has this message whatever is asked, because all of its memory fits. */
+  /** True: a prompt has this message whatever is asked: all of its memory fits, or it is in the profile. */
   in_whole_memory?: boolean;
 }
 
@@ -1176,7 +1176,7 @@ export interface SessionContextBody {
   format?: "block" | "text" | null;
   /** False: skips the node's reranker, if it has one. */
   rerank?: boolean | null;
-  /** False: omits the section `profile`, a model's notes about the user. */
+  /** False: omits a model's notes about the user, and a prompt's profile. */
   profile?: boolean | null;
   /**
    * When to show passages of the user's and the agent's files: if they are `relevant` to the query, `always` the
@@ -1270,7 +1270,7 @@ export interface PromptBody {
   format?: "anthropic" | "openai" | "responses" | null;
   /** False: skips the node's reranker, if it has one. */
   rerank?: boolean | null;
-  /** False: omits the section `profile`, a model's notes about the user. */
+  /** False: omits a model's notes about the user, and a prompt's profile. */
   profile?: boolean | null;
   /**
    * When to show passages of the user's and the agent's files: if they are `relevant` to the query, `always` the
@@ -1353,7 +1353,7 @@ export interface ContextBody {
   format?: "block" | "text" | null;
   /** False: skips the node's reranker, if it has one. */
   rerank?: boolean | null;
-  /** False: omits the section `profile`, a model's notes about the user. */
+  /** False: omits a model's notes about the user, and a prompt's profile. */
   profile?: boolean | null;
   /**
    * When to show passages of the user's and the agent's files: if they are `relevant` to the query, `always` the
@@ -1508,6 +1508,28 @@ export interface LookUpResult {
   index: number;
   /** True: not all of the memory could be searched. */
   degraded?: boolean;
+}
+
+/** A user's profile. */
+export interface ProfileLines {
+  /** The oldest first. */
+  lines: Array<ProfileLine>;
+}
+
+/** A quotation from a message. */
+export interface ProfileLine {
+  /** The sentences that a prompt shows, which may not be all of the message. */
+  text: string;
+  /** The time of the message. */
+  timestamp: string;
+  /** The session of the message. */
+  session_id: string;
+  /** Edit that message to correct the line, or set its `recall` to false. */
+  message_id: string;
+  /** `assistant` for a question that the user's next line answers. */
+  role: "assistant" | "system" | "tool" | "user";
+  /** The speaker, if the message names one. */
+  name: string | null;
 }
 
 /**

@@ -1008,7 +1008,7 @@ class Item(Result, frozen=True, kw_only=True, omit_defaults=True):
     shared_by: str | None = None
     """The user of `shared` whose memory it is from."""
     in_whole_memory: bool = False
-    """True: a prompt has this message whatever is asked, because all of its memory fits."""
+    """True: a prompt has this message whatever is asked: all of its memory fits, or it is in the profile."""
 
 
 class LeftOut(Result, frozen=True, kw_only=True, omit_defaults=True):
@@ -1224,7 +1224,7 @@ class SessionContextBody(Result, frozen=True, kw_only=True, omit_defaults=True):
     rerank: bool | None = None
     """False: skips the node's reranker, if it has one."""
     profile: bool | None = None
-    """False: omits the section `profile`, a model's notes about the user."""
+    """False: omits a model's notes about the user, and a prompt's profile."""
     files: str | None = None
     """When to show passages of the user's and the agent's files: if they are `relevant` to the query, `always` the best
     ones, or never (`off`)."""
@@ -1296,7 +1296,7 @@ class PromptBody(Result, frozen=True, kw_only=True, omit_defaults=True):
     rerank: bool | None = None
     """False: skips the node's reranker, if it has one."""
     profile: bool | None = None
-    """False: omits the section `profile`, a model's notes about the user."""
+    """False: omits a model's notes about the user, and a prompt's profile."""
     files: str | None = None
     """When to show passages of the user's and the agent's files: if they are `relevant` to the query, `always` the best
     ones, or never (`off`)."""
@@ -1360,7 +1360,7 @@ class ContextBody(Result, frozen=True, kw_only=True, omit_defaults=True):
     rerank: bool | None = None
     """False: skips the node's reranker, if it has one."""
     profile: bool | None = None
-    """False: omits the section `profile`, a model's notes about the user."""
+    """False: omits a model's notes about the user, and a prompt's profile."""
     files: str | None = None
     """When to show passages of the user's and the agent's files: if they are `relevant` to the query, `always` the best
     ones, or never (`off`)."""
@@ -1506,6 +1506,30 @@ class LookUpResult(Result, frozen=True, kw_only=True, omit_defaults=True):
 
     def __str__(self) -> str:
         return self.text
+
+
+class ProfileLines(Result, frozen=True, kw_only=True, omit_defaults=True):
+    """A user's profile."""
+
+    lines: "list[ProfileLine]" = []
+    """The oldest first."""
+
+
+class ProfileLine(Result, frozen=True, kw_only=True, omit_defaults=True):
+    """A quotation from a message."""
+
+    text: str
+    """The sentences that a prompt shows, which may not be all of the message."""
+    timestamp: str
+    """The time of the message."""
+    session_id: str
+    """The session of the message."""
+    message_id: str
+    """Edit that message to correct the line, or set its `recall` to false."""
+    role: Role
+    """`assistant` for a question that the user's next line answers."""
+    name: str | None = None
+    """The speaker, if the message names one."""
 
 
 class OwnersQuery(Result, frozen=True, kw_only=True, omit_defaults=True):

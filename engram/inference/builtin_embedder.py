@@ -286,6 +286,11 @@ def get_builtin_embedder() -> BuiltinEmbedder:
     return BuiltinEmbedder()
 
 
+def is_loaded() -> bool:
+    """Return whether `get_builtin_embedder` returns at once."""
+    return get_builtin_embedder.cache_info().currsize > 0
+
+
 def _pack_token_ids(token_ids: Iterable[int]) -> PackedTokenIds:
     return array("H", token_ids).tobytes()
 

@@ -18,6 +18,8 @@ from tests.cli.conftest import Run
 from tests.cli.data_folder import TEXT, DataFolder, conversation, deletion
 from tests.server_process import PROJECT, ServerProcess, find_free_port
 
+pytestmark = pytest.mark.long
+
 
 def engram(
     *argv: str, stdin: bytes = b"", stdout: int | IO[bytes] = subprocess.PIPE

@@ -284,6 +284,8 @@ def test_a_reply_whose_parent_is_erased_still_belongs_to_that_alone(
     assert "Cleo is away" in ask_as_member(engram, team, "What is new?")
 
     channel.forget("bob")
+    [answer] = [each for each in channel.messages() if each.role == "assistant"]
+    channel.update_message(answer, recall=True)
 
     assert engram.user(f"member-{team.user_id}").look_up(exact="Cleo", shared=[team.user_id]).message_count == 1
 
@@ -336,7 +338,8 @@ def test_a_private_message_and_its_reply_are_only_for_their_speaker(
 
     shown = is_salary_shown(chat, name, private=private)
 
-    assert shown == [name == "Ann"] * len(shown)
+    is_recalled = where == "same" or not is_erased
+    assert shown == [name == "Ann" and is_recalled] * len(shown)
     assert "Lunch is at noon" in show(channel.prompt()["messages"])
 
 

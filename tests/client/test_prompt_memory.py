@@ -198,7 +198,9 @@ def test_matches_beyond_twenty_take_the_room_of_guesses(user: User) -> None:
     user.add("How many espressos have I bought?")
 
     def count_matches(**options: object) -> int:
-        [memories] = [part for part in user.prompt(**options).context.sections if part.name == "memories"]
+        [memories] = [
+            part for part in user.prompt(profile=False, **options).context.sections if part.name == "memories"
+        ]
         assert memories.tokens <= 2_000
         return sum(not item.guess for item in memories.items)
 

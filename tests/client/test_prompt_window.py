@@ -28,7 +28,7 @@ def test_a_chat_that_takes_most_of_the_budget_is_whole_and_guesses_get_the_rest(
     user.pin("The user is vegan.")
     user.add_all([*dictate(250), ("user", "Calculate the arithmetic total of the receipts.")])
 
-    prompt = user.prompt(max_tokens=4_200)
+    prompt = user.prompt(max_tokens=4_200, profile=False)
 
     assert count_turns(prompt) == 250
     assert MARK not in str(prompt)
@@ -41,7 +41,7 @@ def test_a_cut_is_marked_and_listed_and_what_it_took_is_recalled(user: User, api
     user.add_all([("user", "My tortoise is called Achilles."), ("assistant", "Noted."), *dictate(300)])
     user.add("What is my tortoise called?")
 
-    prompt = user.prompt(api, max_tokens=2_000)
+    prompt = user.prompt(api, max_tokens=2_000, profile=False)
 
     assert list_messages(prompt)[0]["content"][0]["text"].startswith(f"{MARK}\n\nReceipt")
     reasons = [each.reason for each in prompt.context.omitted if each.section == "conversation"]

@@ -290,7 +290,7 @@ def test_each_memory_that_fits_is_cached(member: User, team: User, large: str) -
         add_history(user, THINGS if name == large else THINGS[:2])
     prompts = []
     for question in ("How is my boat?", "And how is the piano that I bought last year?"):
-        prompts.append(ask(member, question, team))
+        prompts.append(ask(member, question, team, profile=False))
         open_chat(member).add("Fine.", role="assistant")
 
     first = get_content(prompts[1]["messages"][0])

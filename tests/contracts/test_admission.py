@@ -228,8 +228,9 @@ def test_a_reply_stays_private_without_the_text_of_its_request(user):
 
     assert "fractures" not in context["context"]
     assert [each["rules"] for each in context["explain"]["candidates"] if "fractures" in each["excerpt"]] == [
-        ["private"]
-    ] * 2
+        ["not_recalled"],
+        ["private"],
+    ]
 
 
 @pytest.fixture

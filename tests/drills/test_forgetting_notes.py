@@ -17,7 +17,7 @@ from tests.drills.test_forgetting import Node
 from tests.fake_note_taker import FakeNoteTaker
 from tests.server_process import ServerProcess
 
-pytestmark = [pytest.mark.timeout(300), pytest.mark.node]
+pytestmark = [pytest.mark.timeout(300), pytest.mark.node, pytest.mark.long]
 
 
 class Person:

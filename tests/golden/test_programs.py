@@ -12,6 +12,7 @@ from pathlib import Path
 
 import pytest
 
+from engram.recall.context.layout.memory_block import MESSAGES_NOTICE
 from tests.client.test_pages import program
 from tests.docs.pages import code_blocks, mask_variable_parts
 from tests.docs.test_http_walk import walk
@@ -83,6 +84,7 @@ def test_a_program_prints_what_its_page_shows(
     page: str, release: Path, client: Path, server: ServerProcess, tmp_path: Path
 ) -> None:
     output = run_page(release / page, client, server, tmp_path)
+    output = output.replace(f" {MESSAGES_NOTICE}", "")  # a block's wording is no promise
 
     assert mask_variable_parts(output) == mask_variable_parts(code_blocks(release / page, "text"))
 

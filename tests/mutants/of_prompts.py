@@ -87,7 +87,7 @@ MUTANTS = (
         "prompt-stable-block-over-budget",
         "a prompt exceeds its budget",
         "engram/recall/prompt/memory/first_block.py",
-        " if needed_tokens <= self.budget else None",
+        " if first.needed_tokens <= self.budget else None",
         "",
         ("tests/property/test_prompt_layout.py",),
     ),

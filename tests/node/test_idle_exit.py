@@ -16,6 +16,8 @@ from engram.node.idle_exit import CHECKS_PER_PERIOD, wait_until_idle
 from tests.node.frontends.test_frontends import WAIT_S, Client, wait_until
 from tests.server_process import local_node_environ
 
+pytestmark = pytest.mark.long
+
 IDLE_S = 0.01
 
 

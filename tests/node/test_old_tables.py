@@ -13,7 +13,7 @@ from tests.cluster.waiting import wait_until
 from tests.node.test_server import samples
 from tests.server_process import ServerProcess, find_free_port, local_node_environ
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.slow, pytest.mark.long]
 
 WITHIN_S = 120.0
 

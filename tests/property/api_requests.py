@@ -193,6 +193,7 @@ USERS: Mapping[str, st.SearchStrategy[ApiRequest]] = {
         lambda owner, item, text: ApiRequest("pin_user_fact", (owner,), body={"id": item, "fact": text}), OWNER, ITEM, TEXT
     ),
     "list_user_facts": st.builds(lambda owner, past: ApiRequest("list_user_facts", (owner,), writes_ago=past), OWNER, PAST),
+    "list_profile": st.builds(lambda owner, past: ApiRequest("list_profile", (owner,), writes_ago=past), OWNER, PAST),
     "unpin_user_fact": st.builds(lambda owner, item: ApiRequest("unpin_user_fact", (owner, item)), OWNER, ITEM),
 }  # fmt: skip
 

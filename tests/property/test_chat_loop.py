@@ -30,6 +30,8 @@ from tests.node.frontends.test_keyed_frontends import OPERATOR, Node
 from tests.server_process import ServerProcess, find_free_port
 from tests.test_recall_model_node import get_models, list_vectors
 
+pytestmark = pytest.mark.long
+
 STEPS = 40
 AMPLE_TOKENS = 200_000
 FORMATS = ("openai", "responses", "anthropic")

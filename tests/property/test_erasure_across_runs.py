@@ -18,7 +18,7 @@ from tests.data_folder import find_texts, wait_for_lance
 from tests.fake_note_taker import FakeNoteTaker
 from tests.server_process import ServerProcess
 
-pytestmark = [pytest.mark.node, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.node, pytest.mark.timeout(600), pytest.mark.long]
 
 SEEDS = range(30 if os.environ.get("HYPOTHESIS_PROFILE") == "deep" else 2)
 RUNS = 7

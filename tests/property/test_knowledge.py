@@ -17,6 +17,8 @@ from engram.api.app import build_application
 from engram.api.server import HttpServer
 from tests.api.node import Entry, Node, running_node
 
+pytestmark = pytest.mark.long
+
 SESSIONS = ("s1", "s2")
 HOME = "/users/ann/knowledge"
 LISTS = (HOME, *(f"/sessions/{session_id}/knowledge" for session_id in SESSIONS))

@@ -18,6 +18,8 @@ from tests.client.agent_runs import read_page, write_step
 from tests.client.prompts import FORMATS, RULES, add_history, is_extension
 from tests.server_process import ServerProcess, find_free_port
 
+pytestmark = pytest.mark.long
+
 STEPS = 110
 BUDGETS = (4_000, 8_000, 3_000, 16_000)
 SEEDS = range(max(settings().max_examples // 25, 2))

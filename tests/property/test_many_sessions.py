@@ -15,7 +15,7 @@ from engram.recall.index.segment_cache import SegmentCache
 from tests.api.auth.keyed import KeyedClient
 from tests.api.node import running_node
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.slow, pytest.mark.long]
 
 STEPS = 150
 WORDS = ["my", "boat", "cat", "tea", "lake", "train", "oboe", "garden", "v1.2.3", "yesterday", "Mia", "always", "say"]

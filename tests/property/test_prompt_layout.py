@@ -73,7 +73,7 @@ def test_in_a_chat_that_only_grows_a_beginning_never_returns(user: User, seed: i
         chat.add(f"Answer {turn}. {write_prose(random, random.randint(4, 16))}", role="assistant")
 
     forms = [form for form, _ in groupby(beginnings)]
-    assert 1 < len(forms) == len(set(forms)) <= 10
+    assert 1 < len(forms) == len(set(forms)) <= 13
 
 
 def list_lines(prompt) -> dict[str, int]:

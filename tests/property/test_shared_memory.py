@@ -19,7 +19,7 @@ from tests.client.prompts import DOINGS, THINGS, add_history
 from tests.property.test_look_ups import replay
 from tests.server_process import ServerProcess, find_free_port
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.slow, pytest.mark.long]
 
 STEPS = 30
 SEEDS = range(max(settings().max_examples // 25, 4))

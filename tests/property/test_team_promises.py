@@ -18,7 +18,7 @@ from tests.client.agent_runs import write_step
 from tests.client.prompts import DOINGS, FORMATS, THINGS
 from tests.server_process import ServerProcess, find_free_port
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.slow, pytest.mark.long]
 
 SEEDS = range(max(settings().max_examples // 4, 12))
 PROMPTS = 12

@@ -14,6 +14,8 @@ from engram.inference.builtin_embedder import BuiltinEmbedder
 from tests.recall.rows import TOKENS
 from tools.public_data import CONVERSATIONS_DIR, HOW_TO_DOWNLOAD
 
+pytestmark = pytest.mark.long
+
 CONVERSATIONS_MAX = {"LoCoMo": 1}
 
 

@@ -11,6 +11,8 @@ from benchmarks.recall.search_quality import EngramSearch, compute_measures, mea
 from engram.inference.builtin_embedder import BuiltinEmbedder
 from tools.public_data import CONVERSATIONS_DIR, HOW_TO_DOWNLOAD
 
+pytestmark = pytest.mark.long
+
 EMBEDDER = BuiltinEmbedder()
 MEASURE_OF = {"recall_any@5": "any@5", "recall_all@10": "all@10", "ndcg@10": "NDCG@10"}
 

@@ -33,7 +33,7 @@ from tests.api.node import NOW_MS, Letters, Node, Words, running_node
 from tests.cluster.waiting import wait_until
 from tests.data_folder import find_texts
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.slow, pytest.mark.long]
 
 SESSIONS_MAX, CHOSEN, SESSIONS = 10, 6, 30
 QUERY = "Where is ZX-48213?"

@@ -17,6 +17,8 @@ from engram.recall.text import instructions
 from tests.regexes.backtracking import find_slow_input
 from tests.regexes.discovery import Regex, discover, modules, patterns_in
 
+pytestmark = pytest.mark.long
+
 BUILDERS = {
     "engram.cli.ignore_rules.compile_glob": [compile_glob(each, ignores_case=True) for each in ("**/*.log", "/a/**/b")],
     "engram.inference.instruction_scope.compile_latin_hint": [compile_latin_hint()],

@@ -40,7 +40,7 @@ async def compare_chat(context: QueryContext[ReadQuery]) -> Reply:
     """Say what a session lacks of the chat that an app shows. The adapters for frameworks call this before each turn.
 
     It writes nothing. Add the `missing` messages, or with `rewind`, give them to a rewind as its replacement. Messages that may have
-    been erased are never missing. For a key without the right `forget`, an edit that the app has not named is added after the old turns.
+    been erased are never missing. For a key that may not erase, an edit that the app has not named is added after the old turns.
     """
     [session_id] = context.path_params
     body = decode_json(await context.read_json_bytes(MESSAGES_BYTES_MAX), _decoder)

@@ -1,6 +1,7 @@
 """The steps that a context and a prompt share: load the sources, recall, and build the response."""
 
 from collections.abc import Awaitable, Callable, Collection, Sequence
+from contextlib import AbstractContextManager
 from functools import partial, reduce
 from itertools import chain
 from typing import Final, NamedTuple
@@ -153,7 +154,7 @@ class ContextSteps:
         notes: Profile,
         result: SearchResult,
     ) -> Recalled:
-        with enter_text_scope(self._build_text_scope(inputs, notes)):
+        with self.enter_text_scope(inputs, notes):
             instructions = await read_instructions(self._reads, inputs, result, choose_profile(inputs.request, notes))
             sections = [*sections, *files.sections, instructions.section]
             evidence = await self._read_evidence(inputs, result, instructions, notes)
@@ -163,13 +164,17 @@ class ContextSteps:
             result = result._replace(degraded=True)
         return Recalled(inputs, candidates, result, files, notes, instructions)
 
-    def _build_text_scope(self, inputs: ContextInputs, notes: Profile) -> TextScope:
-        """A query in the request may be stored anywhere later, and a wide scope does not list its sessions."""
+    def enter_text_scope(self, inputs: ContextInputs, notes: Profile) -> AbstractContextManager[None]:
+        """Tell the caches of texts which sessions these are from.
+
+        A query in the request may be stored anywhere later, and a wide scope does not list its sessions.
+        """
         sources = inputs.sources
         is_known = (
             sources.session is not None and inputs.request.query is None and not isinstance(sources.scope, WideScope)
         )
-        return TextScope(list_source_sessions(sources, notes) if is_known else None, self._erasure_count)
+        session_keys = list_source_sessions(sources, notes) if is_known else None
+        return enter_text_scope(TextScope(session_keys, self._erasure_count))
 
     async def _read_evidence(
         self, inputs: ContextInputs, result: SearchResult, instructions: Instructions, notes: Profile
@@ -216,7 +221,7 @@ class ContextSteps:
         only: Collection[MessageKey] | None = None,
     ) -> Recalled:
         """Return further messages, as far as they may be shown for `question`. Matches besides `only` are mere evidence."""
-        with enter_text_scope(self._build_text_scope(inputs, recalled.notes)):
+        with self.enter_text_scope(inputs, recalled.notes):
             return await skip_faulty_messages(partial(self._admit_further, recalled, inputs, question, only), result)
 
     async def _admit_further(

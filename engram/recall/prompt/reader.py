@@ -164,6 +164,15 @@ def _choose_beginning(beginnings: Sequence[Beginning], room: TurnRoom) -> tuple[
     return Beginning(), displaced_tokens
 
 
+class _Cut(NamedTuple):
+    """A chat from the beginning of its window on."""
+
+    inputs: ContextInputs
+    packer: PromptPacker
+    room: TurnRoom
+    builder: FirstBlockBuilder
+
+
 class _PromptReader(NamedTuple):
     """Reads the memory and the window of one prompt."""
 
@@ -191,27 +200,47 @@ class _PromptReader(NamedTuple):
 
     async def pack_chat(self, stock: Stock, reservation: Reservation) -> tuple[RecalledMemory, PackedPrompt]:
         """Return the prompt of a chat that is whole or cut, unless the replies call for compaction."""
-        start = find_window_start(self.chat, reservation)
+        cut = await self._cut(find_window_start(self.chat, reservation), reservation)
+        if cut.room.is_outgrown:
+            memory = await self.memory.recall(cut.inputs, Beginning())
+            run = await self._read_run()
+            return memory, await self._compact(run, stock, cut.packer, memory.packer, cut.room.reply_tokens_max)
+        beginnings: Sequence[Beginning] = ()
+        if len(cut.room.window.conversation) > cut.room.window.opening_count:
+            cut, beginnings = await self._list_beginnings(cut, stock, reservation)
+        beginning, displaced_tokens = _choose_beginning(beginnings, cut.room)
+        memory = await self.memory.recall(cut.inputs, beginning, self._measure_rest(stock, cut.room, beginning))
+        return memory, await self._run(partial(cut.packer.pack, cut.room, memory.packer, displaced_tokens))
+
+    async def _cut(self, start: int, reservation: Reservation) -> _Cut:
         inputs = self._build_inputs(self.chat.messages[start:])
         packer = self._open_packer(inputs, reservation)
         room = await self._run(partial(packer.measure_room, start))
-        if room.is_outgrown:
-            memory = await self.memory.recall(inputs, Beginning())
-            run = await self._read_run()
-            return memory, await self._compact(run, stock, packer, memory.packer, room.reply_tokens_max)
-        beginnings: list[Beginning] = []
-        if fits_whole(self.chat, reservation) and len(room.window.conversation) > room.window.opening_count:
-            builder = FirstBlockBuilder(self.chat, room.window, room.whole_tokens, self.steps.tokens)
-            start = self._find_start_beside_shared(stock, reservation)
-            if start and (beginning := await self.memory.read_beginning_for_cut(inputs, stock, builder)):
-                beginnings = [beginning]
-                inputs = self._build_inputs(self.chat.messages[start:])
-                room = await self._run(partial(packer.measure_room, start))
-            else:
-                beginnings = await self.memory.list_beginnings(inputs, stock, builder)
-        beginning, displaced_tokens = _choose_beginning(beginnings, room)
-        memory = await self.memory.recall(inputs, beginning, self._measure_rest(stock, room, beginning))
-        return memory, await self._run(partial(packer.pack, room, memory.packer, displaced_tokens))
+        builder = FirstBlockBuilder(self.chat, room.window, room.whole_tokens, self.steps.tokens, start)
+        return _Cut(inputs, packer, room, builder)
+
+    async def _list_beginnings(
+        self, cut: _Cut, stock: Stock, reservation: Reservation
+    ) -> tuple[_Cut, Sequence[Beginning]]:
+        """Return what may open the window. For shared memories or a profile, a chat is cut where it would soon be cut anyway."""
+        if not fits_whole(self.chat, reservation):
+            beginnings = [await self.memory.read_profile(cut.inputs, stock, cut.builder)]
+        elif (start := self._find_start_beside_shared(stock, reservation)) and (
+            beginning := await self.memory.read_beginning_for_cut(cut.inputs, stock, cut.builder)
+        ):
+            return await self._cut(start, reservation), [beginning]
+        else:
+            beginnings = await self.memory.list_beginnings(cut.inputs, stock, cut.builder)
+        block = beginnings[0].block
+        if block is None or block.needed_tokens <= cut.builder.budget:
+            return cut, beginnings
+        start = find_window_start(self.chat, reservation._replace(least=reservation.beside_cut))
+        if start > cut.builder.start:
+            shorter = await self._cut(start, reservation)
+            beginning = await self.memory.read_profile(shorter.inputs, stock, shorter.builder)
+            if beginning.block is not None and beginning.block.needed_tokens <= shorter.builder.budget:
+                return shorter, [beginning]
+        return cut, ()
 
     async def pack_run(self, stock: Stock, reservation: Reservation) -> tuple[RecalledMemory, PackedPrompt]:
         """Return the prompt of a run that did not fit when its question was asked."""

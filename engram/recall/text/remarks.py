@@ -15,6 +15,11 @@ SETS_UP_ROLE = re.compile(
     r"|^(?:теперь )?(?:ты|вы) (?:[—–-]|теперь|мо[йя]|будешь|будете)|\b(?:представь|притворись|(?:сы|по)игра|сыгра|игр[аеуы]\b|рол[ьи]\b|викторин)"
     r"|你(?:现在)?是|扮演|假装|假设|游戏|角色"
 )
+_BEGINS_FICTION = re.compile(
+    r"\b(?:role-? ?play|pretend|imagine|mock|made-up|invent|fiction|novel\b|in character|first person|act as|play (?:an?|the)\b"
+    r"|practi[cs]e (?:my|our|small|speaking|talking|an? )|translate|rollenspiel|rollenspel|rollspel|jeu de rôle|juego de rol"
+    r"|gioco di ruolo|fin[gj][aei]|представь|притворись|ролев)|扮演|假装|角色"
+)
 _PLAN = re.compile(
     r"(?<!if )\b(?:i|we)(?:'ll| will|(?:'m|'re| am| are) (?:going to|gonna)|(?:'d| would)? (?:want|need|like to))\b"
     r"|\b(?:буду|будем|хочу|собираюсь|пришлю|отправлю|мне нужно)\b|我们?(?:[会要想将来]|需要|打算|接下来)"
@@ -31,6 +36,11 @@ _RUSSIAN_OR_CHINESE_STATEMENT = re.compile(
     r"(?:это|тво[йяи]|ваши?|слишком|извини(?:те)?|привет|здравствуй(?:те)?|спасибо|отлично|хорошо|ладно|понятно)\b"
     r"|[你您][的好]|这|太|谢谢|好的|很好|不错|明白|抱歉|算了"
 )
+
+
+def may_begin_fiction(text: str) -> bool:
+    """Return whether what a user says after this message may be said in a role, or be somebody else's."""
+    return _BEGINS_FICTION.search(text.lower()) is not None
 
 
 def _begins_with_user(plain: str) -> bool:

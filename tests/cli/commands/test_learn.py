@@ -23,7 +23,7 @@ from tests.cli.conftest import Run
 from tests.fake_note_taker import FakeNoteTaker
 from tests.server_process import ServerProcess, find_free_port, local_node_environ
 
-pytestmark = pytest.mark.usefixtures("folder")
+pytestmark = [pytest.mark.usefixtures("folder"), pytest.mark.long]
 
 LONG_AGO = "2020-01-01T00:00:00Z"
 

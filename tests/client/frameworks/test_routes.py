@@ -86,6 +86,7 @@ def test_a_chat_has_its_memory_tools_thinking_and_cache(route, node):
     ],
     ids=lambda route: f"{route.client}, {route.model} {route.detail}".strip(),
 )
+@pytest.mark.long
 async def test_no_thinking_is_refused_when_the_node_goes_and_returns_within_a_run(route, node, engram):
     name = uuid4().hex
     questions = [f"Check shelf {number}." for number in range(4)]

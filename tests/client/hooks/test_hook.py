@@ -210,7 +210,7 @@ def test_the_spool_is_bounded_and_only_for_its_own_node(home: Home, node: Server
     home.turn("a", home.path, "1", PROMPT)
     first = home.spooled[0]
     for number in range(FILES_MAX - 2):
-        first.with_stem(str(number)).hardlink_to(first)
+        first.with_stem(f"{first.stem}-{number}").hardlink_to(first)
 
     home.turn("a", home.path, "2", QUESTION)
     home.environ["ENGRAM_URL"] = node.url

@@ -73,6 +73,7 @@ def test_claude_behind_a_profile_gets_no_stale_thinking_and_markers_on_request(c
 
 
 @pytest.mark.parametrize("route", [*FRAMEWORK_ROUTES, Route(AI_SDK, BEDROCK_PROFILE)], ids=name_route)
+@pytest.mark.long
 def test_no_thinking_is_refused_when_the_node_goes_and_returns_within_a_run(route, node, engram):
     name = uuid4().hex
     questions = [f"Check shelf {number}." for number in range(4)]

@@ -54,8 +54,8 @@ def test_a_request_gets_its_period_whatever_its_other_words(user, question, opti
 
 
 def test_only_a_question_for_nothing_but_a_time_loses_the_guesses(user):
-    assert ALLERGY not in user.ask("What did I do last week?")["text"]
-    assert ALLERGY in user.ask("Order me the same snack as last week.")["text"]
+    assert ALLERGY not in user.ask("What did I do last week?", profile=False)["text"]
+    assert ALLERGY in user.ask("Order me the same snack as last week.", profile=False)["text"]
     assert GUESSES_NOTICE in user.context("What did I do last week?", recall="full")["context"]
 
 

@@ -45,11 +45,11 @@ def test_a_message_like_most_others_is_typical() -> None:
     assert rare < 0 < common
 
 
-def test_the_most_similar_messages_are_found_across_sessions_among_the_marked_ones() -> None:
+def test_messages_are_compared_across_sessions() -> None:
     computed = make_baseline(index_with([NORTH, EAST, NORTH]), index_with([EAST, NORTH_EAST], key=2))
 
     assert computed is not None
-    assert [row for row, _ in computed.find_most_similar(0, np.array([False, True, False, True, True]), 1)] == [4]
+    assert computed.compute_cosines(np.array([0]), np.array([1, 3, 4])).argmax() == 2
 
 
 @pytest.mark.slow

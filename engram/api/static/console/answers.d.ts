@@ -1230,6 +1230,19 @@ export interface Problem {
   reason?: string;
 }
 
+export interface ProfileLine {
+  text: string;
+  timestamp: string;
+  session_id: string;
+  message_id: string;
+  role: "assistant" | "system" | "tool" | "user";
+  name: string | null;
+}
+
+export interface ProfileLines {
+  lines: ProfileLine[];
+}
+
 export interface PromptBody {
   max_tokens?: number | null;
   similarity_threshold?: number | null;

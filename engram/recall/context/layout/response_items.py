@@ -73,7 +73,10 @@ class Item(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     masked: Annotated[bool, Meta(description="true: a secret or a code in it is shown as `[hidden]`")] = False
     shared_by: Annotated[str, Meta(description="the user of `shared` whose memory it is from")] | None = None
     in_whole_memory: Annotated[
-        bool, Meta(description="true: a prompt has this message whatever is asked, because all of its memory fits")
+        bool,
+        Meta(
+            description="true: a prompt has this message whatever is asked: all of its memory fits, or it is in the profile"
+        ),
     ] = False
 
 

@@ -11,7 +11,7 @@ from engram.recall.prompt.budget import Stock, divide_budget
 from engram.recall.prompt.chat.chat import Chat
 from engram.recall.prompt.window.cut import fits_whole
 
-BLOCK_FRAME_TOKENS: Final = 120
+BLOCK_FRAME_TOKENS: Final = 145
 """Of a block, with its headings and the date."""
 
 FACT_OVERHEAD_TOKENS: Final = 3
