@@ -9,6 +9,8 @@ from tests.projection_drill.faults import FAULTS
 from tests.projection_drill.report import DrillResult
 from tests.redis_server import HAS_REDIS, NO_REDIS
 
+pytestmark = pytest.mark.long
+
 SEED = "7"
 FEW = ("kill-node", "flush-redis", "pause-redis", "delete-projections", "delete-lancedb-running")
 

@@ -24,7 +24,7 @@ from tests.inference.pretrained.tiny import write_model
 from tests.node.frontends.test_frontends import FRONTENDS, Client, client_per_frontend, frontend_pids
 from tests.server_process import ServerProcess, find_free_port, local_node_environ
 
-pytestmark = [pytest.mark.node, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.node, pytest.mark.timeout(600), pytest.mark.long]
 
 PENDING = "engram_recall_vectors_pending"
 AUTO = {"ENGRAM_RECALL_MODEL": "auto", "SUMMARIZER": "off"} | {

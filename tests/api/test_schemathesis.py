@@ -9,7 +9,7 @@ import pytest
 
 from tests.server_process import PROJECT, ServerProcess
 
-pytestmark = pytest.mark.node
+pytestmark = [pytest.mark.node, pytest.mark.long]
 
 CONFIG = Path(__file__).with_name("schemathesis.toml")
 ARGUMENTS = [

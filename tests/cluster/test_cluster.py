@@ -44,6 +44,7 @@ async def test_no_acknowledged_write_is_lost_or_doubled_and_all_nodes_agree(
 
 @pytest.mark.drill
 @pytest.mark.timeout(1800)
+@pytest.mark.long
 async def test_the_released_version_is_upgraded_node_by_node_and_nothing_is_lost(tmp_path: Path) -> None:
     require_commit(RELEASED_REVISION)
 

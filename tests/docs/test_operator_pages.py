@@ -15,7 +15,12 @@ from engram.api.handlers.health import HIDDEN_DETAIL
 from tests.docs.reader import OPERATOR_KEY, Reader, list_commands, read_page
 from tests.server_process import PROJECT
 
-pytestmark = [pytest.mark.node, pytest.mark.timeout(600), pytest.mark.linux("the commands are those of bash")]
+pytestmark = [
+    pytest.mark.node,
+    pytest.mark.timeout(600),
+    pytest.mark.linux("the commands are those of bash"),
+    pytest.mark.long,
+]
 
 URL = "http://127.0.0.1:3000"
 

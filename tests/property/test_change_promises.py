@@ -14,7 +14,11 @@ from engram_client import ConflictError, Engram, User
 from tests.client.prompts import DOINGS, THINGS
 from tests.server_process import ServerProcess, find_free_port
 
-pytestmark = [pytest.mark.slow, pytest.mark.parametrize("seed", range(max(settings().max_examples // 10, 4)))]
+pytestmark = [
+    pytest.mark.slow,
+    pytest.mark.parametrize("seed", range(max(settings().max_examples // 10, 4))),
+    pytest.mark.long,
+]
 
 NOW = datetime(2026, 5, 1, tzinfo=UTC)
 TOWNS = ("Narvik", "Graz", "Porto", "Lyon")

@@ -20,6 +20,8 @@ from tests.client.prompts import FORMATS, RULES, THINGS, add_history, is_extensi
 from tests.property.test_long_runs import check_validity
 from tests.server_process import ServerProcess, find_free_port, local_node_environ
 
+pytestmark = pytest.mark.long
+
 STEPS = 50
 BUDGETS = (8_000, 3_000, 16_000, 1_500)
 SEEDS = range(max(settings().max_examples // 50, 2))
