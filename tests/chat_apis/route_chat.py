@@ -36,8 +36,8 @@ def track(order: int) -> str:
 
 def play_chat(url: str, model: str, talk: Callable[[Provider, Session, Json], list[str]]) -> PlayedChat:
     """`talk` asks the questions of `SCRIPT` with these options of `prompt`, and returns the answers."""
-    # `strict` leaves something to look up in a memory of this size.
-    options = {"memory_tool": True, "recall": "strict", "cache_markers": model == GPT or None}
+    # `strict` without a profile leaves something to look up in a memory of this size.
+    options = {"memory_tool": True, "recall": "strict", "profile": False, "cache_markers": model == GPT or None}
     with Engram(url) as engram, Provider(SCRIPT, CLOSING) as provider:
         user = engram.user(uuid4().hex)
         for memory in MEMORIES:

@@ -194,3 +194,14 @@ def test_a_long_paste_gives_a_passage_after_the_sentence_that_introduces_it(user
     assert "for my neighbour" in str(prompt)
     assert "I drive a Tesla" in str(prompt)
     assert prompt.context.tokens < 1_200
+
+
+def test_notes_replace_it(learning_engram, session_id):
+    user = learning_engram.user(session_id)
+    tell(user, ALLERGY)
+    before = user.profile()
+
+    user.add("[home] I live in Graz")
+    user.learn()
+
+    assert ([line.text for line in before], user.profile()) == ([ALLERGY], [])

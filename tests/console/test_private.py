@@ -77,6 +77,7 @@ def test_the_reply_to_an_erased_message_is_corrected_as_private_only_if_that_was
 ) -> None:
     add(node, user, ORDINARY, PRIVATE | {"private": is_private}, REPLY, ORDINARY)
     call_api(node, "DELETE", f"/sessions/{user}/messages/private")
+    call_api(node, "PATCH", f"/sessions/{user}/messages/reply", {"recall": True})
     dialog = open_correction(page, user, REPLY["content"])
     expect(dialog.get_by_text("It stays private.")).to_have_count(int(is_private))
     check_looks(page, f"correct-private-{is_private}")

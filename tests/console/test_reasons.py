@@ -211,7 +211,7 @@ def test_a_changed_memory_says_why(
     add(node, f"{user}-match", user, "I like to ride my bike by the river.")
     add(node, user, user, "Where should I ride my bike?")
     scope = {"scope": "user"} if form == "context" else {}
-    call_api(node, "POST", f"/sessions/{user}/{form}", {**scope, "max_tokens": 200 if rule == "folded" else 2000})
+    call_api(node, "POST", f"/sessions/{user}/{form}", {**scope, "max_tokens": 225 if rule == "folded" else 2000})
     call_api(node, "POST", f"/sessions/{user}/messages", {"id": "answer", "role": "assistant", "content": "Uphill."})
 
     line = memory(

@@ -28,7 +28,7 @@ const alternate = (...texts) => texts.map((text, position) => (position % 2 ? as
 const tools = { find: tool({ inputSchema: z.object({}), execute: () => "At the lake." }) };
 const overloaded = () =>
   new APICallError({ message: "overloaded", url: "", statusCode: 529, responseHeaders: { "retry-after-ms": "1" } });
-const LOOKS_UP = { memory_tool: true, recall: "strict", today: false };
+const LOOKS_UP = { memory_tool: true, recall: "strict", profile: false, today: false };
 
 for (const [style, count] of [["the new message", 1], ["the last five messages", 5], ["all messages", 99]]) {
   test(`twenty turns are stored once, and the model gets them all, when the program sends ${style}`, async () => {

@@ -37,7 +37,9 @@ const user = new Engram().user(crypto.randomUUID());
 for (const text of ["My kayak is called Otter.", "My tent is a Hilleberg."]) await user.session(crypto.randomUUID()).add(text);
 await user.add("Is Friday a good day?");
 while (true) {
-  const replies = await api.ask(await user.prompt(format, { memory_tool: true, tools: [api.tool], recall: "strict" }));
+  const replies = await api.ask(
+    await user.prompt(format, { memory_tool: true, tools: [api.tool], recall: "strict", profile: false }),
+  );
   const calls = api.listCalls(replies);
   await user.addAll([...replies, ...calls.filter((call) => call.name !== MEMORY_TOOL).map(api.buildResult)]);
   if (!calls.length) break;

@@ -11,7 +11,7 @@ from tests.client.frameworks.working_model import ANSWER, TASK, measure_cache_re
 
 FACT = "My boat is called Otter."
 LOOK_UP = (MEMORY_TOOL, {"exact": "boat"})
-OPTIONS = {"memory_tool": True, "recall": "strict", "max_tokens": 8000}
+OPTIONS = {"memory_tool": True, "recall": "strict", "profile": False, "max_tokens": 8000}
 
 MISTAKES = {
     '{"query": boat}': "no valid JSON",

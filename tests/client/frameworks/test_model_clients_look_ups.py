@@ -133,7 +133,9 @@ class App(NamedTuple):
         tools = OWN_TOOLS[self.api] if has_own_tool else ()
         self.chat.add("Is Friday a good day?")
         while True:
-            prompt = self.chat.prompt(self.api, system=SYSTEM, memory_tool=True, tools=tools, recall="strict")
+            prompt = self.chat.prompt(
+                self.api, system=SYSTEM, memory_tool=True, tools=tools, recall="strict", profile=False
+            )
             reply = self.read(self.create(**prompt))
             self.chat.add_all([*reply.messages, *(result for name, result in reply.results if name != MEMORY_TOOL)])
             if not reply.results:

@@ -612,7 +612,7 @@ class TestTheToolOfAnAgent(WithFact):
         searcher.handoffs = [agent]
         model.plan = [[LOOK_UP], [("transfer_to_checker", {})]]
 
-        await run(searcher, TASK, chat, recall="strict")
+        await run(searcher, TASK, chat, recall="strict", profile=False)
 
         assert [FACT in text for text in model.texts] == [False, True, False]
         assert "not available" in model.texts[-1]

@@ -69,7 +69,7 @@ export function findItemLoader(section, { id, index, session_id: session }, user
  */
 export async function loadMessage(session, id) {
   const path = ["sessions", session, "messages"];
-  const { role, content, version, exchange } = /** @type {Required<MessageView>} */ (
+  const { role, content, version, exchange, recall } = /** @type {Required<MessageView>} */ (
     await request([...path, id], { parameters: { include: "exchange" } })
   );
   return {
@@ -78,7 +78,7 @@ export async function loadMessage(session, id) {
     messageId: id,
     correctionHint: `${ERASED_HINT} The message keeps its place and its date.`,
     forget: () => deleteAll([...path, id]),
-    isPrivate: exchange.is_private,
+    isPrivate: exchange.is_private && recall !== false, // its label says "not recalled"
     correct: (content) => request([...path, id], { method: "PATCH", body: { content }, version }),
     reply: role === "user" ? await loadReply(path, exchange.replies) : undefined,
     mayHaveLateReplies: role === "user" && !exchange.is_complete,
