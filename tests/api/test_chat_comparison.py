@@ -2,6 +2,7 @@
 
 A capital word is a question and a small one an answer. `:x` is a call and `=x` its result. `@1` is the app's id, and `!` marks
 what is erased. A stored question ends in `+` if it came with the turn before it, and in `-` if it came with another history.
+A reply with `~` is not recalled.
 """
 
 import re
@@ -10,7 +11,7 @@ import pytest
 
 from engram.api.memory.chat_comparison import Line, SentChat, StoredChat, compare_chats
 
-WORD = re.compile(r"(?P<erased>!)?(?P<step>[:=])?(?P<words>\w+)(?:@(?P<id>\w+))?(?P<mark>[-+*])?")
+WORD = re.compile(r"(?P<erased>!)?(?P<step>[:=])?(?P<words>\w+)(?:@(?P<id>\w+))?(?P<mark>[-+*~])?")
 
 
 def parse_line(word: str) -> Line:
@@ -20,7 +21,8 @@ def parse_line(word: str) -> Line:
     if erased:
         return Line(kind, call_hashes=hashes, is_erased=True)
     continues_chat = {"+": True, "-": False}.get(mark)
-    return Line(kind, f"<{words}>", message_id, hashes, continues_chat=continues_chat, is_newer=mark == "*")
+    line = Line(kind, f"<{words}>", message_id, hashes, continues_chat=continues_chat)
+    return line._replace(is_newer=mark == "*", is_recalled=mark != "~")
 
 
 def follow(stored: str, sent: str, intent=None, *, was_deleted=False) -> str:
@@ -37,7 +39,7 @@ def follow(stored: str, sent: str, intent=None, *, was_deleted=False) -> str:
     cut = len(own) if plan.cut is None else plan.cut
     words = [*own[:cut], *(other[position] for position in plan.missing)]
     words += [] if plan.cut is None else ["?" if plan.erases else "|", *own[cut:]]
-    return " ".join(re.sub(r"[-+*@].*", "", word) for word in words if word[0] != "!").replace("?", "!")
+    return " ".join(re.sub(r"[-+*~@].*", "", word) for word in words if word[0] != "!").replace("?", "!")
 
 
 SCENARIOS = {
@@ -67,6 +69,10 @@ SCENARIOS = {
     "a message that was added to a running loop": ("A :x =x a", "A :x =x S a B", "A :x =x S a B | a"),
     "a turn after an earlier answer was erased and written anew": ("A !a !B !b c", "A c C", "A c C"),
     "an edit after that": ("A !a !B !b c C+ d", "A c D", "A c D | C d"),
+    "a regeneration after the only earlier answer was erased": ("A@1 !a B@2+ b", "A@1 B@2", "A B | b"),
+    "an edit after that erasure": ("A@1 !a B@2+ b C@3+ c", "A@1 D@2", "A D | B b C c"),
+    "an answer whose question was erased, as was the answer before": ("A !a !B b~", "A B b C", "A b C"),
+    "an edit after an erased question that the app still shows": ("!A@1 !a B@2+ b", "A@1 C@2", "C | B b"),
     "a regenerated last answer": ("A a B+ b", "A a B", "A a B | b"),
     "a regenerated answer among equal turns": ("A a A+ a", "A a A", "A a A | a"),
     "a regenerated first answer": ("A@1 a B@2+ b", "A@1", "A | a B b"),

@@ -34,6 +34,19 @@ def ask(user, question):
     return str(other.prompt())
 
 
+@pytest.mark.parametrize("keep", [False, True])
+def test_an_answer_that_is_regenerated_across_later_turns_belongs_to_its_question(user, session_id, keep):
+    chat = user.session(session_id)
+    question = chat.add("I have lupus.")
+    chat.add_all([("assistant", "I am sorry."), ("user", "What is a comet?"), ("assistant", "Ice and dust.")])
+    chat.rewind(question, keep=keep)
+    chat.add("Lupus can be treated.", role="assistant")
+
+    chat.forget(question)
+
+    assert [(each.content, each.recall) for each in chat.messages()] == [("Lupus can be treated.", False)]
+
+
 def test_a_branch_stays_readable_but_is_neither_recalled_nor_listed_as_a_chat(engram, user, chat):
     assert list_texts(chat) == ["Hello.", "Good morning.", "My boat is called Heron."]
     assert read_set_aside(engram, chat) == ["My boat is called Otter.", "Otter is a fine name."]

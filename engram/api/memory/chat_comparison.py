@@ -47,6 +47,8 @@ class Line(NamedTuple):
     """Whether a stored question came with the session's turn before it. None: it came without a history."""
     is_newer: bool = False
     """It was stored after the app had its chat."""
+    is_recalled: bool = True
+    """A reply is not once its question was erased."""
 
 
 class StoredChat(NamedTuple):
@@ -150,7 +152,7 @@ class _Comparison:
         self._live_turns = [turn for turn in self._own_turns if not turn.is_erased]
         self._turns = _list_turns(sent.lines)
         self._last = self._turns[-1]
-        self._has_history = any(turn.replies for turn in self._turns[:-1])
+        self._has_history = any(turn.replies or turn.id in stored.erased_ids for turn in self._turns[:-1])
 
     def build_plan(self) -> Plan:
         last = self._last
@@ -207,8 +209,9 @@ class _Comparison:
                 for number in range(first, len(history))
                 if (match := _extend_match(previous.get(number - 1), own, history[number]))
             }
-            # Without a history, the same words again are new unless they wait for their answer.
-            if self._has_history or own_number > last_answered:
+            # Without a history, the same words again are new unless they wait for their answer, or have none and the same id.
+            is_known = own.answer is None and any(_have_same_id(own, history[number]) for number in previous)
+            if self._has_history or own_number > last_answered or is_known:
                 following = own_turns[own_number + 1 : own_number + 2]
                 is_asked_again = any(turn.words == self._last.words for turn in following)
                 for number, (score, is_from_start) in previous.items():
@@ -282,7 +285,7 @@ class _Comparison:
 
     def _list_input_turns(self) -> Sequence[_Turn]:
         """Return the last turn, after the questions that no reply separates from it."""
-        answered = max(number for number, turn in enumerate(self._turns[:-1]) if turn.replies)
+        answered = max((number for number, turn in enumerate(self._turns[:-1]) if turn.replies), default=-1)
         return self._drop_erased(self._turns[answered + 1 :], ())[0]
 
     def _waits_for_answer(self, own: _Turn) -> bool:
@@ -356,7 +359,8 @@ def _list_turns(lines: Sequence[Line]) -> list[_Turn]:
             if not turns:
                 turns.append(_Turn(position - 1, None))
             # A regeneration erases a turn's replies with all later turns, and the new replies follow those.
-            turn = live if live and live.has_lost_answer and not line.is_erased else turns[-1]
+            may_be_new = line.is_recalled and not line.is_erased
+            turn = live if live and live.has_lost_answer and may_be_new else turns[-1]
             turn.replies[position] = line
             if not line.is_erased:  # words before a step are no answer
                 turn.answer = line if line.kind == "answer" else None

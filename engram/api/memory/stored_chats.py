@@ -142,6 +142,7 @@ def _describe_stored(row: MessageRow, newer_ms: int | None) -> Place:
     fields: dict[str, Any] = {
         "id": marks.source_id or row.message_id,
         "digest": marks.digest,
+        "is_recalled": row.recall,
         "continues_chat": marks.continues_chat,
         "is_newer": newer_ms is not None and row.at_ms > newer_ms and not marks.is_late,
     }

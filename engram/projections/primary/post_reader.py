@@ -48,6 +48,9 @@ SELECT max(ordinal) FROM (
   WHERE session_key = ?1 AND ordinal > ?2 AND ordinal < ?3
 )
 """  # noqa: S608 - a constant
+_NEXT_IS_REQUEST: Final = f"""
+SELECT {IS_REQUEST_SQL} FROM messages WHERE session_key = ? AND ordinal > ? AND role != 'system' ORDER BY ordinal LIMIT 1
+"""  # noqa: S608 - a constant
 
 _get_ordinal: Final = attrgetter("post.ordinal")
 
@@ -138,7 +141,7 @@ class PostReader:
         messages = messages_between(self._connection, self._session_key, 0, end, limit, descending=True)
         tombstones = self._connection.execute(_ERASED, (self._session_key, end, limit)).fetchall()
         stored = (self._rows.get(message.ordinal) or self._describe_stored(message) for message in messages)
-        erased = (_describe_erased(*tombstone) for tombstone in tombstones)
+        erased = (self._reopen_exchange(_describe_erased(*tombstone)) for tombstone in tombstones)
         page = list(islice(merge(stored, erased, key=_get_ordinal, reverse=True), limit))
         for row in page:
             self._previous[end] = row
@@ -146,6 +149,16 @@ class PostReader:
             self._rows[end] = row
         if len(page) < limit:
             self._previous[end] = None
+
+    def _reopen_exchange(self, erased: MarkedPost) -> MarkedPost:
+        """Return an erased answer as a step if the next stored message is a reply: a rewind may have asked again for it."""
+        post = erased.post
+        if post.kind != ANSWER or post.link_hash is not None:
+            return erased
+        (is_request,) = self._connection.execute(_NEXT_IS_REQUEST, (self._session_key, post.ordinal)).fetchone() or (
+            True,
+        )
+        return erased if is_request else erased._replace(post=post._replace(kind=STEP))
 
     def _describe_stored(self, message: MessageRow) -> MarkedPost:
         post = describe_post(message)

@@ -10,6 +10,7 @@ A *reply* is whatever the assistant or a tool says. People do not take turns wit
    thread in all its others, so the reply also belongs to what was said in that thread since the thread's last answer.
 2. Any other reply belongs to all messages of people since the previous answer. Those and their replies are an *exchange*.
    An answer that links to Bob leaves Ann waiting, so her message also belongs to the next exchanges, until one answers it.
+   An erased answer that a stored reply follows ends no exchange (`post_reader`), since that reply may be a regenerated one.
 3. A tool's result belongs to whatever its call belongs to.
 
 A person's message belongs to no other, so a mark on Ann's message never hides one of Bob's.

@@ -160,7 +160,7 @@ def test_an_adapter_follows_a_habit(habit, adapter, node):
         habit(app)
 
 
-@pytest.mark.parametrize("seed", range(int(os.environ.get("CHATS", "1"))))
+@pytest.mark.parametrize("seed", range(int(os.environ["CHATS"])) if "CHATS" in os.environ else (3, 18))
 def test_a_random_chat_loses_nothing_and_revives_nothing(seed, node, engram):
     with open_python_app(ADAPTERS[0], node) as app:
         RandomChat(app, engram, seed).play(30)
