@@ -224,7 +224,8 @@ class _PromptReader(NamedTuple):
     ) -> tuple[_Cut, Sequence[Beginning]]:
         """Return what may open the window. For shared memories or a profile, a chat is cut where it would soon be cut anyway."""
         if not fits_whole(self.chat, reservation):
-            beginnings = [await self.memory.read_profile(cut.inputs, stock, cut.builder)]
+            profile = await self.memory.read_profile(cut.inputs, stock, cut.builder)
+            beginnings = [self.memory.leave_room_for_shared(profile, cut.inputs, cut.builder)]
         elif (start := self._find_start_beside_shared(stock, reservation)) and (
             beginning := await self.memory.read_beginning_for_cut(cut.inputs, stock, cut.builder)
         ):
@@ -239,7 +240,7 @@ class _PromptReader(NamedTuple):
             shorter = await self._cut(start, reservation)
             beginning = await self.memory.read_profile(shorter.inputs, stock, shorter.builder)
             if beginning.block is not None and beginning.block.needed_tokens <= shorter.builder.budget:
-                return shorter, [beginning]
+                return shorter, [self.memory.leave_room_for_shared(beginning, shorter.inputs, shorter.builder)]
         return cut, ()
 
     async def pack_run(self, stock: Stock, reservation: Reservation) -> tuple[RecalledMemory, PackedPrompt]:
