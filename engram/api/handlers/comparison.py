@@ -53,7 +53,8 @@ async def compare_chat(context: QueryContext[ReadQuery]) -> Reply:
     ids = {line.id for line in lines if line.id is not None and _can_be_stored(line.id)}
     stored, places = await context.memory.stored_chats.read(session_id, ids, RECENT_MESSAGES, began_ms)
     plan = await _compare(stored, sent)
-    has_message = any(line.kind != "other" and not line.is_erased for line in stored.lines)  # or only tombstones
+    # After a long rewind, the recent lines may all be tombstones, which decide nothing.
+    has_message = any(line.kind != "other" and not line.is_erased for line in stored.lines)
     if not (stored.is_whole or (plan.is_final and has_message)):
         stored, places = await context.memory.stored_chats.read(session_id, ids, COMPARED_MESSAGES_MAX, began_ms)
         plan = await _compare(stored, sent)

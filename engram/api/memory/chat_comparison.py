@@ -48,7 +48,7 @@ class Line(NamedTuple):
     is_newer: bool = False
     """It was stored after the app had its chat."""
     is_recalled: bool = True
-    """A reply is not once its question was erased."""
+    """False for a message with `recall: false`, which a reply gets when its question is deleted."""
 
 
 class StoredChat(NamedTuple):

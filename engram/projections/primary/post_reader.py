@@ -155,10 +155,9 @@ class PostReader:
         post = erased.post
         if post.kind != ANSWER or post.link_hash is not None:
             return erased
-        (is_request,) = self._connection.execute(_NEXT_IS_REQUEST, (self._session_key, post.ordinal)).fetchone() or (
-            True,
-        )
-        return erased if is_request else erased._replace(post=post._replace(kind=STEP))
+        next_message = self._connection.execute(_NEXT_IS_REQUEST, (self._session_key, post.ordinal)).fetchone()
+        precedes_reply = next_message is not None and not next_message[0]
+        return erased._replace(post=post._replace(kind=STEP)) if precedes_reply else erased
 
     def _describe_stored(self, message: MessageRow) -> MarkedPost:
         post = describe_post(message)
