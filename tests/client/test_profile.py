@@ -154,6 +154,18 @@ def test_a_line_comes_with_the_later_message_that_may_change_it(user, old, new):
     assert "the later one holds" in read_profile(ask(user))
 
 
+def test_many_changes_leave_room_for_a_plain_fact(user):
+    tell(user, ALLERGY)
+    for thing in ("house", "flat", "car", "shop", "farm", "boat", "van", "cottage"):
+        for place in ("Leeds", "Bristol", "Cardiff", "Dundee", "Exeter", "Hull", "York", "Derby"):
+            tell(user, f"We sold the {thing} in {place} and moved away.")
+
+    lines = [line.text for line in user.profile()]
+
+    assert ALLERGY in lines
+    assert sum("We sold" in line for line in lines) >= 10
+
+
 def test_a_line_comes_with_its_correction_but_not_with_any_next_message(user):
     tell(user, "I am allergic to peanuts.", "Sorry, I meant cashews.")
     tell(user, "I live in Oslo.", "What is that in miles?")

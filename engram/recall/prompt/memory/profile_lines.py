@@ -52,6 +52,9 @@ LINE_TOKENS: Final = 12
 STATEMENT_TOKENS_MIN: Final = 8
 """So many rows are read as would fill the profile with statements of this length."""
 
+CHANGES_SHARE: Final = 1 / 2
+"""Of the profile's rows and tokens. Changes rank high, and a long history has much talk that only sounds like one."""
+
 NEWS_SHARE: Final = 1 / 4
 """Of the profile's size: what other chats may add in the second block."""
 
@@ -139,8 +142,10 @@ def _list_best(timeline: Timeline, among: Booleans, count: int) -> list[Selected
     levels = (frame.flags >> LASTING_SHIFT & lasting.LEVEL_MAX).astype(np.int8)
     rows = np.flatnonzero(among & (levels > 0) & (frame.flags & HAS_SECRET == 0))[::-1]
     rows = rows[np.lexsort((-frame.whens_ms[rows], -levels[rows]))]
-    firsts = np.sort(np.unique(frame.shapes[rows], return_index=True)[1])
-    return [SelectedRow(row, "guess", None, UNLIMITED) for row in rows[firsts[:count]].tolist()]
+    rows = rows[np.sort(np.unique(frame.shapes[rows], return_index=True)[1])]
+    is_change = frame.flags[rows] & MAY_BE_CHANGE != 0
+    rows = rows[~is_change | (is_change.cumsum() <= count * CHANGES_SHARE)]
+    return [SelectedRow(row, "guess", None, UNLIMITED) for row in rows[:count].tolist()]
 
 
 def _fill(
@@ -167,6 +172,7 @@ def _take_fitting(
 ) -> Iterator[SearchHit]:
     costs: dict[MessageKey, int] = {}
     quoted = set()
+    change_room = int(room * CHANGES_SHARE)
     for guess in guesses:
         lead = _cut_to_statement(guess.lead, count_tokens)
         words = (lead.message.name, *split_words(lead.message.text))
@@ -178,8 +184,10 @@ def _take_fitting(
         }
         added = {key: cost for key, cost in needed.items() if cost > costs.get(key, 0)}
         tokens = sum([cost - costs.get(key, 0) for key, cost in added.items()])
-        if tokens <= room and words not in quoted:
+        change_tokens = tokens if lead.flags & MAY_BE_CHANGE else 0
+        if tokens <= room and change_tokens <= change_room and words not in quoted:
             room -= tokens
+            change_room -= change_tokens
             costs |= added
             quoted.add(words)
             yield from group
